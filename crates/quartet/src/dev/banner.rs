@@ -74,7 +74,7 @@ fn text(
         ("subscribe", format!("{program} sub -p {port} -i alice -c -q 2 -t 'demo/#'")),
         ("publish", format!("{program} pub -p {port} -q 2 -t demo/hello -m hello")),
         ("status", format!("{program} cluster status --dir {dir}")),
-        ("a session", format!("{program} session show alice --dir {dir}")),
+        ("a session", format!("{program} client show alice --dir {dir}")),
         ("kill one", format!("kill -9 $(cat {last}/pid)")),
         ("bring back", format!("{program} server --config {last}/quartet.toml")),
     ] {

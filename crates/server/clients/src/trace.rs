@@ -33,6 +33,15 @@ pub struct TraceEvent {
     pub left_out: u64,
 }
 
+impl TraceEvent {
+    /// A line with the present time.
+    #[must_use]
+    pub fn now(text: String) -> Self {
+        let at = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        Self { at: u64::try_from(at.as_millis()).unwrap_or(u64::MAX), text, left_out: 0 }
+    }
+}
+
 /// The active packet traces on this node.
 #[derive(Debug, Default)]
 pub struct Traces {
@@ -85,11 +94,9 @@ impl Traces {
         if traced.peek().is_none() {
             return;
         }
-        let text = text();
-        let at = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let at = u64::try_from(at.as_millis()).unwrap_or(u64::MAX);
+        let event = TraceEvent::now(text());
         for traced in traced {
-            let line = TraceEvent { at, text: text.clone(), left_out: traced.left_out };
+            let line = TraceEvent { left_out: traced.left_out, ..event.clone() };
             traced.left_out = match traced.lines.try_send(line) {
                 Ok(()) => 0,
                 Err(TrySendError::Full(_) | TrySendError::Closed(_)) => traced.left_out + 1,

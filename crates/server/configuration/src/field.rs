@@ -125,8 +125,8 @@ macro_rules! integer {
     };
 }
 
-integer!(u16, "write a whole number from 0 to 65535");
-integer!(u32, "write a whole number from 0 to 4294967295");
+integer!(u16, "write a whole number up to 65535");
+integer!(u32, "write a whole number up to 4294967295");
 integer!(u64, "write a whole number, not negative");
 
 impl Field for ByteSize {

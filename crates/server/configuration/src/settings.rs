@@ -348,7 +348,7 @@ mod tests {
         assert!(fault("maximum_session_expiry=10").contains("the unit is missing"));
         assert!(fault("maximum_sessions").contains("write it as"));
         assert!(fault("backlog_disk_percent=101").contains("from 0 to 100"));
-        assert!(fault("maximum_inflight=65536").contains("from 0 to 65535"));
+        assert!(fault("maximum_inflight=65536").contains("up to 65535"));
         assert!(
             fault("when_queue_full=kep")
                 .contains(r#"did you mean "keep"?; write "drop-newest", "drop", "drop-oldest" or "keep""#)

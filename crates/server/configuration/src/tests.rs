@@ -135,7 +135,7 @@ fn invalid_value_is_reported_with_what_to_write_instead() {
         ),
         (
             "[limits]\nreceive_maximum = 70000",
-            "dir/q.toml:12:19: limits.receive_maximum = 70000; write a whole number from 0 to 65535",
+            "dir/q.toml:12:19: limits.receive_maximum = 70000; write a whole number up to 65535",
         ),
         (
             "[limits]\nreceive_maximum = 0",

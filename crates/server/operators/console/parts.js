@@ -91,7 +91,7 @@ export const scrolling = (label, ...text) => h("pre.scroll", { tabindex: 0, role
  * @param {HTMLFormElement} element
  */
 const withFieldLabels = (message, element) =>
-  message.replace(/(?<!quartet [^;.]*)(?<!\S)--([a-z-]+)/g, (flag, word) => {
+  message.replace(/(?<!quartet [^;.,]*)(?<!\S)--([a-z-]+)/g, (flag, word) => {
     const key = word.replaceAll("-", "_");
     const label = (element.elements.namedItem(key) ?? element.elements.namedItem(`${key}s`))?.labels?.[0];
     const words = [...(label?.childNodes ?? [])].find((node) => node instanceof Text)?.data;

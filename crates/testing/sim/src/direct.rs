@@ -41,6 +41,7 @@ pub(crate) fn connect(serial: u64, client_id: &str, broker: &Broker) -> Connecti
         maximum_packet_size: None,
         login: Default::default(),
         grants: Default::default(),
+        certificate: None,
     })
 }
 

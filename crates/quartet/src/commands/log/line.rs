@@ -129,7 +129,7 @@ impl LogLine {
         let (text, what) = match &event.what {
             ConnectionAction::Sent { packet, message } => {
                 let message = message.as_deref();
-                let mut text = packet_text::of_packet(packet, message);
+                let mut text = packet_text::of_packet(packet, message, None);
                 if let (true, Some(message)) = (payloads, message) {
                     text += &payload(message);
                 }

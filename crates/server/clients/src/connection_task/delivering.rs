@@ -181,7 +181,7 @@ impl Task {
         self.timing.note_packet(&packet, bytes, now, &self.context.metrics.handshakes);
         self.count_denied(&packet);
         self.report_answer(&packet);
-        self.trace(|| packet_text::of_packet(&packet, message));
+        self.trace(|| packet_text::of_packet(&packet, message, self.connection.client_version()));
         self.connection.deliver(now, packet, cleared, &mut self.outputs);
         if !self.outputs.is_empty() || self.counted != CountedAs::Client {
             self.carry_out(None);

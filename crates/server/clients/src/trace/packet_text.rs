@@ -5,7 +5,7 @@ use quartet_broker::{
     Undelivered,
 };
 use quartet_connection::DropReason;
-use quartet_packet::{PacketId, ReasonCode};
+use quartet_packet::{PacketId, ReasonCode, Version};
 
 /// Formats a command as the client's packet that caused it.
 pub fn of_command(command: &ConnectionCommand) -> String {
@@ -113,10 +113,16 @@ pub(crate) fn of_qos0(sent: &Message) -> String {
     format!("← PUBLISH {}", message(sent))
 }
 
-/// Formats an outgoing packet. For a PUBLISH, `content` adds the topic and payload size if the message is available.
-pub fn of_packet(packet: &ServerPacket, content: Option<&Message>) -> String {
+/// Formats an outgoing packet. For a PUBLISH, `content` adds the topic and payload size if the message is available. `version` is the
+/// client's, if that is known: MQTT 3.x has no reason codes in a handshake.
+pub fn of_packet(packet: &ServerPacket, content: Option<&Message>, version: Option<Version>) -> String {
     let answer = |name: &str, of: &PacketId, reason: &ReasonCode| {
-        format!("→ {name}{} {}", id(Some(*of)), code(*reason))
+        let name = format!("→ {name}{}", id(Some(*of)));
+        match version {
+            None | Some(Version::V5) => format!("{name} {}", code(*reason)),
+            Some(_) if reason.is_error() => format!("{name} (not told: {})", code(*reason)),
+            Some(_) => name,
+        }
     };
     match packet {
         ServerPacket::ConnAck { session_present, .. } => {

@@ -60,6 +60,8 @@ function thing({ kind, subject, nodes, remedy }) {
   if (kind === "client-stuck" && subject) return clientLink(subject);
   if (kind.startsWith("tenant-")) return link("tenants", { fullest: true }, "Tenants");
   if (/^(backlog-room|publishers-wait|queue-full|session-abandoned)$/.test(kind) || subject === "queue_full") return link("lagging", { sort: kind === "messages-dropped" && "dropped" }, "Queues");
+  if (kind === "dead-letters") return link("dead_letters", {}, "Dead letters");
+  if (kind.startsWith("messages-") || kind === "clients-closed") return link("clients", {}, "Clients");
   return link("members", {}, nodes.join(", ") || "Cluster");
 }
 

@@ -50,6 +50,8 @@ export function describe(link) {
     h("p.bad", link.shortfall && escaped(link.shortfall)),
     h("p.bad", link.last_loss && `Last loss: ${escaped(link.last_loss)}`),
     h(link.state === "failing" ? "p.bad" : "p.faint", link.last_error && `Last error, ${ago} ago: ${escaped(link.last_error)}`),
+    link.last_error?.endsWith("(hidden by the ACL)") &&
+      h("small", "An error may quote a payload. With no deny rule for you, ", h("code", `allow user console:${operator.name} receive #`), " shows it."),
     operator.mayChange && actions(link),
   );
 }

@@ -139,7 +139,8 @@ function tree(query, signal) {
     const { branches, hasMore } = await readLevel({ prefix, search: query.search }, open.get(prefix) ?? PAGE, notes, request);
     if (branches.length === 0 || branches.some((branch) => branch.has_branches)) await count(prefix, request);
     const rows = [];
-    for (const branch of branches) {
+    // A topic whose retained message is deleted has nothing to show, unless it is busy.
+    for (const branch of branches.filter((one) => one.has_branches || one.last || one.retained || one.messages_per_second >= 1)) {
       rows.push({ prefix, branch });
       if (branch.has_branches && open.has(`${branch.path}/`)) rows.push(...(await rowsOf(`${branch.path}/`, notes, request)));
     }

@@ -64,10 +64,14 @@ struct RemoteTrace {
 impl RemoteTrace {
     async fn next(mut self) -> Option<(TracedPacket, Self)> {
         loop {
-            if let Some(packets) = &mut self.packets
-                && let Some(Ok(packet)) = packets.next().await
-            {
-                return Some((packet, self));
+            if let Some(mut packets) = self.packets.take() {
+                let Some(Ok(packet)) = packets.next().await else {
+                    let text =
+                        "· the node no longer answers; its packets are missing until it is back".to_owned();
+                    let TraceEvent { at, text, left_out } = TraceEvent::now(text);
+                    return Some((TracedPacket { at, text, left_out }, self));
+                };
+                return Some((packet, Self { packets: Some(packets), ..self }));
             }
             tokio::time::sleep(ASK_AGAIN).await;
             self.packets = self.address.ask(self.request.clone()).await.ok();

@@ -72,7 +72,7 @@ impl Viewer {
                 for error in
                     side_queues.iter_mut().map(|side| &mut side.last_error).chain([last_error]).flatten()
                 {
-                    HIDDEN.clone_into(error);
+                    *error = without_quotes(error);
                 }
             }
         }
@@ -105,4 +105,10 @@ impl Viewer {
 /// A topic that matches `filter`.
 fn example_of(filter: &str) -> String {
     filter.replace(['+', '#'], "any")
+}
+
+/// What can be shown of a link's error without quoting a payload: the status with which a web server has answered.
+fn without_quotes(error: &str) -> String {
+    let status = error.split_once("it answers ").and_then(|(_, rest)| rest.get(..3)?.parse::<u16>().ok());
+    status.map_or_else(|| HIDDEN.to_owned(), |status| format!("it answers {status} {HIDDEN}"))
 }

@@ -299,6 +299,7 @@ pub(crate) fn connect(connection: ConnectionId, read_at: LogIndex, client: &str)
         maximum_packet_size: None,
         login: Default::default(),
         grants: Default::default(),
+        certificate: None,
     }
 }
 

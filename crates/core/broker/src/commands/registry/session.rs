@@ -10,6 +10,7 @@ use crate::stores::registry::RegistryHead;
 use crate::stores::registry::answer::{RejectReason, Unchanged};
 use crate::values::backlog::BacklogId;
 use crate::values::capability::Capability;
+use crate::values::digest::length;
 use crate::values::effect::effects::Effects;
 use crate::values::receiver::{QueueName, ReceiverKind, SessionSlot};
 use crate::values::subscription::Subscription;
@@ -93,7 +94,7 @@ impl Withdrawal {
             |position| only.is_empty() || only.binary_search_by_key(&position, |(chosen, _)| *chosen).is_ok();
         let mut in_memory = Vec::new();
         for (position, item) in queue.items_at(positions.start) {
-            if position >= positions.end || in_memory.len() == MAX_WITHDRAWN as usize {
+            if position >= positions.end || length(in_memory.len()) == u64::from(MAX_WITHDRAWN) {
                 break;
             }
             if is_chosen(position) && item.handle().number() < first_later_message {
