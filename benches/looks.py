@@ -40,6 +40,7 @@ SETTLING = 10
 LISTS = """
     alarms audit?limit=1000 backlog backlog/limits bans?limit=1000 connections?limit=1000 delayed?limit=1000 links node nodes rates tokens
     clients?limit=1000 clients?search=none clients?sort=queued sessions?limit=1000 sessions?search=none sessions?sort=queued
+    sessions?offline_for=9d sessions?old_secret=true sessions?sort=unanswered connections?sort=in users?old_secret=true erasure
     sessions/meter-1 sessions/meter-1/queue subscriptions?limit=1000 subscriptions?topic=none subscriptions?stream=s1 why?client_id=meter-1
     queues queues/q1 queues/keyed queues/keyed/jobs?limit=1000 streams streams/s1 retained?limit=1000 retained?filter=%2B/none
     topics topics/counts topics/tree topics/tree?prefix=kept/&limit=1000 topics/tree?search=none

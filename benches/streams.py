@@ -131,6 +131,22 @@ def replaying(program: Path, turns: int, count: int) -> Rows:
         yield "memory of a node during it", f"{cluster.peak:.0f} MB at most; {at_rest:.0f} MB before"
 
 
+def erasing(program: Path, count: int) -> Rows:
+    """One device has messages all through the stream, so each message file is rewritten."""
+    with cluster_of(program) as cluster, ThreadPoolExecutor() as threads:
+        cluster.run("stream add plant --filter plant/# --keep 7d")
+        publish(cluster, count)
+        alone = measure.load(program, cluster.nodes, QUIET, 5)["delivery_ms"]
+        begun = time.monotonic()
+        cluster.run("stream purge plant --filter plant/press-7/# --force")
+        purged = time.monotonic()
+        load = threads.submit(measure.load, program, cluster.nodes, QUIET, 5)
+        cluster.run("cluster erase --check --wait")
+        yield f"the purge of one device among {DEVICES:,}, in {count:,}", f"{purged - begun:.1f} s"
+        yield "until every node has erased its messages", f"{time.monotonic() - purged:.1f} s more"
+        yield "median delay of other clients meanwhile", f"{load.result()['delivery_ms']:.1f} ms; {alone:.1f} ms before"
+
+
 def work_rate(cluster: Cluster, count: int) -> float:
     begun = time.monotonic()
     publish(cluster, count)
@@ -163,7 +179,7 @@ def delaying(program: Path, count: int) -> Rows:
 
 
 def main() -> None:
-    names = ["taking", "replaying", "working", "delaying"]
+    names = ["taking", "replaying", "working", "delaying", "erasing"]
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", type=Path, help="the binary quartet")
     parser.add_argument("--only", choices=names, action="append", help="measure this part; may be repeated")
@@ -172,7 +188,7 @@ def main() -> None:
     arguments = parser.parse_args()
     program, turns, unit = arguments.program, arguments.turns, max(1, int(10 * arguments.scale)) * DEVICES
     parts = [taking(program, turns), replaying(program, turns, 100 * unit), working(program, turns, 5 * unit), delaying(program, 10 * unit)]
-    print_table(names, parts, arguments.only)
+    print_table(names, [*parts, erasing(program, 20 * unit)], arguments.only)
 
 
 if __name__ == "__main__":

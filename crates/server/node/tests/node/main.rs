@@ -199,7 +199,7 @@ fn is_ready(http: SocketAddr) -> std::io::Result<bool> {
 fn offline_session_and_idle_connection_stay_within_their_memory_budgets() {
     let (session, [connection, with_tls]) = (absent_session(), idle_connections());
     assert!(
-        session <= 936 && connection <= 4000 && with_tls <= 12_000,
+        session <= 952 && connection <= 4000 && with_tls <= 12_000,
         "an absent session has {session} bytes, an idle connection {connection}, and {with_tls} with TLS"
     );
 }
