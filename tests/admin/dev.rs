@@ -116,7 +116,7 @@ fn cluster_status_text_and_exit_code_reflect_how_many_nodes_are_down() -> Result
         let json = dev.run(&["cluster", "status", "--json"]).await?.expect_code(0)?.json()?;
         let nodes = json.get("nodes").and_then(Value::as_array).context("no `nodes`")?;
         ensure!(nodes.len() == 3, "{} nodes in {json:#}", nodes.len());
-        for word in [&dev.address().to_string(), "kill -9", "cluster status", "session show"] {
+        for word in [&dev.address().to_string(), "kill -9", "cluster status", "client show"] {
             until(&format!("the banner says `{word}`"), || async { Ok(dev.output()?.contains(word)) })
                 .await?;
         }

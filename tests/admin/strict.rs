@@ -97,7 +97,7 @@ fn abandoned_session_is_named_before_it_stops_its_publishers() -> Result<()> {
         for number in 1..=2 {
             client.publish("devices/7", "", 1, number).await?;
         }
-        let command = "session delete --force erp";
+        let command = "client delete --force erp";
         until("the status names it", || async { Ok(plant.tries("status").await?.stdout.contains(command)) })
             .await?;
         for number in 3..=4 {
@@ -121,7 +121,7 @@ fn abandoned_session_is_named_at_its_users_limit_and_as_the_last_consumer() -> R
             .await?;
         let mut client = plant.connect(0, &Connect::clean(Version::V5, "")).await?;
         let is_named = async |id: &str| {
-            let command = format!("session delete --force {id}");
+            let command = format!("client delete --force {id}");
             until("the status names it", || async {
                 Ok(plant.tries("status").await?.stdout.contains(&command))
             })

@@ -202,7 +202,7 @@ fn short_queues_are_named_beside_many_longer_ones() -> Result<()> {
         says(
             &cluster,
             "status",
-            &["session delete --force away", "notice: the session \"slow\" is full with 2 messages"],
+            &["client delete --force away", "notice: the session \"slow\" is full with 2 messages"],
         )
         .await?;
         says(&cluster, "backlog show", &["slow"]).await.map(drop)
@@ -240,11 +240,13 @@ fn token_of_a_tenant_sees_no_waits() -> Result<()> {
             .expect_code(0)?
             .stdout;
         let header = format!("Authorization: Bearer {}", token.trim());
+        fill_archive(&cluster).await?;
         for path in ["backlog", "nodes", "alarms", "sessions/archive", "why?client_id=archive"] {
             let told =
                 http::request(cluster.http_address(0), "GET", &format!("/api/v1/{path}"), &[&header], "")
                     .await?;
-            ensure!(told.status == 403, "{path}: {told:?}");
+            // It looks for the session among those of its tenant.
+            ensure!(told.status == if path == "sessions/archive" { 404 } else { 403 }, "{path}: {told:?}");
         }
         Ok(())
     })

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
-use quartet_tests::{Client, ClusterOptions, Connect, LIMIT, Version, frame, story};
+use quartet_tests::{Client, ClusterOptions, Connect, LIMIT, Version, frame, story, until};
 use serde_json::Value;
 
 use super::backlog_operator::{SHORT_HEADS, leave, says};
@@ -168,5 +168,36 @@ fn purge_reaches_the_copies_of_readers_and_links_and_the_last_values() -> Result
             reader.silence().await?;
         }
         Ok(())
+    })
+}
+
+#[test]
+fn purge_of_copies_that_only_a_reader_still_has_needs_force() -> Result<()> {
+    story(LIMIT, async {
+        let plant = crate::admin::apply::one_node().await?;
+        plant.run("stream add all --filter plant/# --keep forever").await?;
+        let offline = Connect::kept(Version::V5, "offline");
+        leave(&plant.cluster, &offline, "$stream/all/plant/#").await?;
+        let mut sender = plant.connect(0, &Connect::clean(Version::V5, "sender")).await?;
+        sender.publish("plant/gone", GONE, 1, 1).await?;
+        sender.publish("plant/stays", STAYS, 1, 1).await?;
+        plant.run("stream change all --maximum 1 --force").await?;
+        until("the stream is empty", || async {
+            Ok(plant.ask(0, "GET streams/all", Value::Null, 200).await?["messages"] == 0)
+        })
+        .await?;
+        says(&plant.cluster, "stream purge all --filter plant/gone", 1, &["--force"]).await?;
+        ensure!(plant.cluster.session("offline").await?["queue"]["messages"] == 2);
+        says(
+            &plant.cluster,
+            "stream purge all --filter plant/gone --force --wait",
+            1,
+            &["every node has erased"],
+        )
+        .await?;
+        expect_nowhere(&plant, GONE).await?;
+        let mut reader = plant.connect(0, &offline).await?;
+        ensure!(reader.take().await?.payload == STAYS.as_bytes());
+        reader.silence().await
     })
 }

@@ -106,10 +106,11 @@ fn steady(text: &str) -> String {
                 Vec::from_iter(line.split_whitespace().map(|word| if is_number(word) { "#" } else { word }))
                     .join(" ")
             };
-            // The last release advises this command by its other name.
+            // The last release has other words for these.
             Vec::from_iter(text.lines().map(line))
                 .join("\n")
                 .replace("quartet session list", "quartet client list --all")
+                .replace("number from # to #", "number up to #")
         }
     }
 }

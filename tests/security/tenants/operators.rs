@@ -108,7 +108,8 @@ fn a_token_manages_only_the_users_of_its_tenant() -> Result<()> {
             (&own, "GET users/bolt", Value::Null, 404),
             (&own, "GET users?tenant=bolt", Value::Null, 403),
             (&own, "GET tenants/acme", Value::Null, 403),
-            (&own, "GET clients", Value::Null, 403),
+            (&own, "GET subscriptions", Value::Null, 403),
+            (&of_group, "GET clients", Value::Null, 403),
             (&of_group, "POST users/bolt/secret", json!({}), 403),
         ] {
             let told = plant.ask_as(token, 0, request, body).await?;

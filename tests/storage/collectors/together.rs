@@ -23,7 +23,7 @@ fn backlog_lists_streams_and_delayed_messages_and_user_removal_cancels_the_latte
             [0, 1].map(|at| format!("{} {}", backlog["others"][at]["kind"], backlog["others"][at]["name"]));
         ensure!(owners == [r#""stream" "plant""#, r#""delayed" "timer""#], "{backlog}");
         plant.tries("backlog show").await?.says(&["plant", "timer"])?;
-        plant.tries("client list --all").await?.says(&["(stream)"])?;
+        ensure!(!plant.run("client list --all").await?.contains("$link/"), "a stream is no client");
         for command in ["session show", "why"] {
             plant.tries(&format!("{command} $link/plant/stream")).await?.says(&["a stream, not a client"])?;
         }

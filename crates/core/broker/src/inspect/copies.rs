@@ -11,6 +11,8 @@ use crate::receivers::reading::Reading;
 use crate::receivers::session::Session;
 use crate::values::backlog::BacklogId;
 use crate::values::delivery::Delivery;
+use crate::values::digest::length;
+use crate::values::mark::Mark;
 use crate::values::receiver::{QueueName, Receiver, ReceiverKind, SessionSlot};
 use crate::values::stream_request::StreamRequest;
 use crate::values::tenant::namespace::Namespace;
@@ -63,9 +65,15 @@ impl Broker {
                 || session.filters.iter().any(|(filter, _)| Namespace(tenant).may_match(filter.pattern())))
     }
 
-    /// The sessions that hold messages of this stream which they have not been sent yet, from the client id `from` on.
+    /// The sessions that hold messages of this stream which they have not been sent yet, from the client id `from` on. Each comes with
+    /// how many of those the stream itself may have deleted by its limits.
     #[must_use]
-    pub fn readers_with_copies(&self, stream: BacklogId, from: &str) -> Page<String> {
+    pub fn readers_with_copies(&self, stream: BacklogId, from: &str) -> Page<(String, u64)> {
+        let oldest = self
+            .receivers
+            .collectors
+            .stream_by_backlog_id(stream)
+            .map_or(0, |stream| stream.positions().start);
         let sessions = &self.receivers.sessions;
         let mut later = sessions.clients_after(from.as_bytes()).map(Utf8String::as_str);
         let mut items = Vec::new();
@@ -74,9 +82,13 @@ impl Broker {
             else {
                 continue;
             };
-            let has_queued = session.outbound.cursors.0.iter().any(|cursor| cursor.stream == stream);
-            if has_queued || read_ahead(session, stream).next().is_some() {
-                items.push(client_id.into());
+            let cursor = session.outbound.cursors.0.iter().find(|cursor| cursor.stream == stream);
+            if cursor.is_some() || read_ahead(session, stream).next().is_some() {
+                let queued =
+                    cursor.map_or(0, |cursor| oldest.saturating_sub(cursor.next).min(session.waiting()));
+                let ahead = read_ahead(session, stream)
+                    .filter(|item| matches!(item.mark, Mark::Position(at) if at < oldest));
+                items.push((client_id.into(), queued + length(ahead.count())));
             }
         }
         Page { items, next: later.next().map(String::from) }

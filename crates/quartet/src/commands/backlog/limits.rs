@@ -173,7 +173,7 @@ impl Flags {
 }
 
 fn table(rules: &[QueueRule]) -> String {
-    let mut table = Table::new(&[
+    let columns = [
         ("for", Align::Left),
         ("name", Align::Left),
         ("messages", Align::Right),
@@ -181,11 +181,16 @@ fn table(rules: &[QueueRule]) -> String {
         ("age", Align::Right),
         ("when full", Align::Left),
         ("rate", Align::Right),
-    ]);
+    ];
+    let has_rates = rules.iter().any(|rule| rule.values.rate.is_some());
+    let shown = if has_rates { columns.len() } else { columns.len() - 1 };
+    let mut table = Table::new(&columns[..shown]);
     for QueueRule { holder, name, values: RuleValues { messages, bytes, age, when_full, rate } } in rules {
         let values =
             [messages, bytes, age, when_full, rate].map(|value| Cell::plain(value.as_deref().unwrap_or("-")));
-        table.row([Cell::plain(name_of(holder)), Cell::plain(name)].into_iter().chain(values).collect());
+        table.row(
+            [Cell::plain(name_of(holder)), Cell::plain(name)].into_iter().chain(values).take(shown).collect(),
+        );
     }
     table.to_string()
 }

@@ -30,17 +30,12 @@ pub(super) async fn read(
         all.next = page.next;
         if let Some(request) = page.on_disk {
             let found = replica.read_items(request).await.map_err(refused)?;
-            // A read may end early. It finds nothing if the items have just been loaded into memory, or have left the queue.
-            if found.is_empty()
-                && replica
-                    .read(|broker| broker.inspect().queue_page(client_id, request.from, 1))
-                    .is_some_and(|again| again.on_disk.is_some_and(|next| next.from == request.from))
-            {
-                return Err(Status::unavailable(format!(
-                    "this node cannot read position {} of the queue; ask another node",
-                    request.from
-                )));
+            if found.is_empty() && is_on_disk(replica, client_id, request.from) {
+                let why =
+                    format!("this node cannot read position {} of the queue; ask another node", request.from);
+                return Err(Status::unavailable(why));
             }
+            // A read may end early. It finds nothing if the items have just been loaded into memory, or have left the queue.
             if (found.len() as u64) < request.count {
                 all.next = Some(request.from + found.len() as u64);
             }
@@ -48,4 +43,9 @@ pub(super) async fn read(
         }
     }
     Ok(all)
+}
+
+fn is_on_disk(replica: &Replica, client_id: &str, position: u64) -> bool {
+    let page = replica.read(|broker| broker.inspect().queue_page(client_id, position, 1));
+    page.and_then(|page| page.on_disk).is_some_and(|request| request.from == position)
 }

@@ -146,13 +146,26 @@ impl Prepare<PurgeStream> for Service {
             .replica()
             .read(|broker| Some(broker.receivers().stream(&name)?.items.id))
             .ok_or_else(|| missing.clone())?;
+        let own = Receiver::from_suffixed_name(&CollectorKind::Stream.internal_link_name(&name));
         if let Some(place) = Place::parse(&from) {
+            let subject = format!("{name} {filter}, in the queues of its readers");
             let readers = Readers { service: self, name, stream, filter };
-            let commit = async move { readers.purge(place).await.map(|page| seen_by(&caller, page)) };
-            return Ok(Draft {
-                preview: Some(Purged::default()),
-                ..Draft::new(Vec::new(), Intent::default(), commit)
-            });
+            let found = readers.find(&place).await?;
+            let older = found.items.iter().map(|(_, older)| older).sum();
+            let intent = Intent {
+                deletions: vec![MessageLoss {
+                    is_exact: false,
+                    ..MessageLoss::new(own, Cause::Deleted, older)
+                }],
+                ..Intent::default()
+            };
+            let commit = async move {
+                if older > 0 {
+                    self.commit(self.deed("stream purge", &subject), RegistryChange::Record).await?;
+                }
+                readers.purge(found, place).await.map(|page| seen_by(&caller, page))
+            };
+            return Ok(Draft { preview: Some(Purged::default()), ..Draft::new(Vec::new(), intent, commit) });
         }
         let next = if from.is_empty() { Ok(0) } else { from.parse() };
         let next = next.map_err(|_| Status::invalid_argument("from is `next` of the page before"))?;
@@ -167,7 +180,6 @@ impl Prepare<PurgeStream> for Service {
         let (purge, next) = in_turn(move || search.run()).await??;
         let next = next.map(|position| position.to_string());
 
-        let own = Receiver::from_suffixed_name(&CollectorKind::Stream.internal_link_name(&name));
         let warnings = self.replica().read(|broker| warnings(broker, &caller, &own, &filter));
         let loss = MessageLoss::new(own, Cause::Deleted, purge.messages.len() as u64);
         let intent = Intent { deletions: vec![loss], ..Intent::default() };

@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use quartet_admin::streams::Purged;
 use quartet_broker::{
-    BacklogId, Cursor, Delivery, MAX_WITHDRAWN, Mark, RegistryChange, RejectReason, SessionChange,
-    Withdrawal, matches_in_stream,
+    BacklogId, Broker, Cursor, Delivery, MAX_WITHDRAWN, Mark, Page, RegistryChange, RejectReason,
+    SessionChange, Withdrawal, matches_in_stream,
 };
 use quartet_packet::TopicFilter;
 use tonic::Status;
@@ -45,15 +45,18 @@ pub(super) struct Readers<'a> {
 }
 
 impl Readers<'_> {
+    /// Finds the next readers with copies. Those that the stream no longer has are in no other page's plan.
+    pub(super) async fn find(&self, from: &Place) -> Result<Page<(String, u64)>, Status> {
+        let stream = self.stream;
+        let step = move |broker: &Broker, from: &str, _| broker.readers_with_copies(stream, from);
+        scan::fill(self.service.replica(), from.client_id.clone(), 1, step).await
+    }
+
     /// Deletes copies for about a second. The last page has the nodes erase them.
-    pub(super) async fn purge(&self, from: Place) -> Result<Purged, Status> {
-        let (replica, stream, began) = (self.service.replica(), self.stream, Instant::now());
-        let readers = scan::fill(replica, from.client_id.clone(), 1, move |broker, from, _| {
-            broker.readers_with_copies(stream, from)
-        })
-        .await?;
+    pub(super) async fn purge(&self, readers: Page<(String, u64)>, from: Place) -> Result<Purged, Status> {
+        let began = Instant::now();
         let mut page = Purged::default();
-        for client_id in readers.items {
+        for (client_id, _) in readers.items {
             let mut next = Some(if client_id == from.client_id { from.position } else { 0 });
             if next == Some(0) {
                 self.purge_read_ahead(&client_id).await?;
@@ -76,12 +79,8 @@ impl Readers<'_> {
 
     async fn purge_read_ahead(&self, client_id: &str) -> Result<(), Status> {
         let items = self.service.replica().read(|broker| broker.read_ahead_for(client_id, self.stream));
-        let mut positions = Vec::from_iter(
-            self.deleted(items.into_iter().map(|item| (0, item)).collect())
-                .await?
-                .iter()
-                .filter_map(|(_, item)| position_in_stream(item)),
-        );
+        let deleted = self.deleted((0..).zip(items).collect()).await?;
+        let mut positions = Vec::from_iter(deleted.iter().filter_map(|(_, item)| position_in_stream(item)));
         positions.sort();
         if !positions.is_empty() {
             let change = SessionChange::SkipInStream(self.stream, positions);
