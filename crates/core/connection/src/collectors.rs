@@ -1,10 +1,7 @@
 //! Parses the special topic filters, topics and User Properties with which clients use streams, work queues and delayed messages.
 
-use alloc::format;
-use alloc::string::String;
-
 use quartet_broker::{
-    Delay, QUEUE_PREFIX, SHARED_STREAM_PREFIX, STREAM_PREFIX, Start, StreamRequest, Timestamp,
+    Delay, QUEUE_PREFIX, STREAM_PREFIX, Start, StreamRequest, Timestamp, respelt_stream_filter,
 };
 use quartet_packet::{ReasonCode, Topic, TopicFilter, UserProperties, Utf8String};
 
@@ -30,7 +27,7 @@ impl Connection {
         let invalid = ReasonCode::TopicFilterInvalid;
         let property =
             |name: &str| properties.iter().find(|(other, _)| other.as_str() == name).map(|(_, value)| value);
-        let (respelled, named) = (respelled(filter.as_str()), property("stream-name"));
+        let (respelled, named) = (respelt_stream_filter(filter.as_str()), property("stream-name"));
         let text = respelled.as_deref().unwrap_or(filter.as_str());
         if let Some(rest) = text.strip_prefix(QUEUE_PREFIX) {
             // Use the topic filter after the queue's name, or else `#`. Only the broker knows the queue's real filter, and it rejects a
@@ -57,7 +54,7 @@ impl Connection {
 
     /// Converts a filter of an UNSUBSCRIBE to the form in which the broker has stored the subscription.
     pub(crate) fn unwished(&self, filter: &Utf8String) -> Utf8String {
-        let respelled = respelled(filter.as_str());
+        let respelled = respelt_stream_filter(filter.as_str());
         let text: Utf8String =
             respelled.and_then(|text| text.try_into().ok()).unwrap_or_else(|| filter.clone());
         let stored = TopicFilter::from_utf8(text.clone())
@@ -73,10 +70,6 @@ impl Connection {
         }
         Some(Delay::of(topic)?.topic)
     }
-}
-
-fn respelled(filter: &str) -> Option<String> {
-    filter.strip_prefix(SHARED_STREAM_PREFIX).map(|rest| format!("{STREAM_PREFIX}{rest}"))
 }
 
 /// Parses where a subscriber starts reading a stream: any form that `Start::parse` accepts, or an RFC 3339 timestamp.

@@ -190,14 +190,8 @@ fn retried_in_words(sum: &RetriedLetters) -> String {
 
 async fn clear(member: &Member, selection: Selection, plan: PlanFlags) -> anyhow::Result<()> {
     let request = |from| ClearDeadLetters { body: Selection { from, ..selection.clone() } };
-    let mut whole = WholePlan::default();
-    let mut next = Some(String::new());
-    while let Some(from) = next {
-        let outcome = member.ask(PlanFlags::DRY_RUN.of(request(from))).await?;
-        whole.add_page(outcome.plan);
-        next = outcome.answer.and_then(|page| page.next);
-    }
-    plan.accept(&whole.into_plan())?;
+    let dry_run = async |from| member.ask(PlanFlags::DRY_RUN.of(request(from))).await;
+    plan.accept(&WholePlan::of_pages(dry_run, |page| page.next).await?)?;
 
     let mut cleared = 0;
     let page =

@@ -6,7 +6,7 @@
 //!
 //! The command adds the plans up, so no node keeps anything between requests.
 
-use quartet_admin::plan::{Plan, PlannedLoss};
+use quartet_admin::plan::{Outcome, Plan, PlannedLoss};
 use quartet_units::words;
 
 /// What the sentence of a loss counts.
@@ -42,6 +42,21 @@ struct Sentence {
 }
 
 impl WholePlan {
+    /// The plan of all pages. `dry_run` gets the start of a page, and `next_of` finds that of the following one in its answer.
+    pub(super) async fn of_pages<A>(
+        dry_run: impl AsyncFn(String) -> anyhow::Result<Outcome<A>>,
+        next_of: fn(A) -> Option<String>,
+    ) -> anyhow::Result<Plan> {
+        let mut whole = Self::default();
+        let mut next = Some(String::new());
+        while let Some(from) = next {
+            let outcome = dry_run(from).await?;
+            whole.add_page(outcome.plan);
+            next = outcome.answer.and_then(next_of);
+        }
+        Ok(whole.into_plan())
+    }
+
     pub(super) fn add_page(&mut self, Plan { differences, losses, warnings }: Plan) {
         self.differences.extend(differences);
         for loss in losses {

@@ -19,6 +19,11 @@ use crate::values::tenant::namespace::Namespace;
 
 const SESSIONS_PER_STEP: usize = 2048;
 
+/// The earlier filters of a link, stream or work queue that was changed are not known.
+fn was_changed(session: &Session) -> bool {
+    session.link.as_ref().is_some_and(|link| link.changed_at != link.added_at)
+}
+
 fn read_ahead(session: &Session, stream: BacklogId) -> impl Iterator<Item = &Delivery> {
     let readings = session.outbound.replays().iter().filter_map(|(_, replay)| replay.reading.as_deref());
     readings.filter(move |reading| reading.backlog == stream).flat_map(Reading::buffered)
@@ -34,11 +39,9 @@ impl Broker {
         };
         let mut found = Vec::new();
         for (slot, session) in self.receivers.linked() {
-            // The earlier filters of one that was changed are not known.
-            let was_changed = session.link.as_ref().is_some_and(|link| link.changed_at != link.added_at);
             let is_shared = self.ledger().tenant_of(QueueName::Session(slot)).is_none();
             let may_have_taken =
-                was_changed && is_shared || session.filters.iter().any(|(own, _)| takes(own));
+                was_changed(session) && is_shared || session.filters.iter().any(|(own, _)| takes(own));
             if may_have_taken && self.holds_messages(slot, session) {
                 found.push(session.receiver());
             }
@@ -57,11 +60,9 @@ impl Broker {
     pub(crate) fn may_have_collected(&self, slot: SessionSlot, tenant: &str) -> bool {
         let Some(session) = self.receivers.sessions.get(slot) else { return false };
         let queue = QueueName::Session(slot);
-        // Its earlier filters are not known.
-        let was_changed = session.link.as_ref().is_some_and(|link| link.changed_at != link.added_at);
         self.ledger().tenant_of(queue).is_none()
             && self.ledger().size_charged_to(queue).messages > 0
-            && (was_changed
+            && (was_changed(session)
                 || session.filters.iter().any(|(filter, _)| Namespace(tenant).may_match(filter.pattern())))
     }
 

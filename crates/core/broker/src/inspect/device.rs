@@ -36,7 +36,12 @@ pub enum UsedSecret {
 }
 
 impl Inspector<'_> {
-    pub(crate) fn secret_of(self, session: &Session) -> Option<UsedSecret> {
+    /// Whether the client has last logged in with a secret that is not its user's newest.
+    pub(crate) fn has_old_secret(self, session: &Session) -> bool {
+        matches!(self.secret_of(session), Some(UsedSecret::Old | UsedSecret::Ended))
+    }
+
+    fn secret_of(self, session: &Session) -> Option<UsedSecret> {
         let used = session.login.secret?;
         let user = self.rights.users.get(session.principal.0.as_str());
         Some(
@@ -51,19 +56,15 @@ impl Inspector<'_> {
     }
 
     pub(crate) fn device(self, session: &Session) -> Device {
-        let mut device = Device {
-            since: self.date_of_visit(session),
-            is_earlier: session.visit.since.is_none(),
+        let since = self.date_of_visit(session).filter(|_| session.link.is_none());
+        Device {
+            since,
+            is_earlier: since.is_some() && session.visit.since.is_none(),
             departure: session.visit.departure,
             address: session.login.address,
             secret: self.secret_of(session),
             certificate: session.visit.certificate.as_deref().copied(),
-        };
-        if session.link.is_some() {
-            device.since = None;
         }
-        device.is_earlier &= device.since.is_some();
-        device
     }
 
     /// The date at which the client connected or left, or a later one if the session has no record of that.

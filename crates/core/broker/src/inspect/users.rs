@@ -4,7 +4,6 @@ use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::inspect::device::UsedSecret;
 use crate::receivers::inspector::Inspector;
 use crate::stores::registry::admission::Login;
 use crate::stores::user_usage::{in_tenant, user};
@@ -37,11 +36,10 @@ impl<'a> Inspector<'a> {
     pub fn may_use_old_secret(self, name: &str, most: usize) -> bool {
         let sessions = &self.receivers.sessions;
         let slots = self.hashes_of(name).flat_map(|user| sessions.indexes().of_user(user, SessionSlot(0)));
-        let is_old = |session| matches!(self.secret_of(session), Some(UsedSecret::Old | UsedSecret::Ended));
         slots
             .filter_map(|slot| sessions.get(slot))
             .enumerate()
-            .any(|(seen, session)| seen == most || is_old(session))
+            .any(|(seen, session)| seen == most || self.has_old_secret(session))
     }
 
     /// The keys under which the session indexes list this user name. The tenant is part of each hash, so there is one for each tenant that

@@ -77,15 +77,9 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
 
 /// The plan of all pages.
 async fn plan_all(member: &Member, filter: &str) -> anyhow::Result<Plan> {
-    let mut whole = WholePlan::default();
-    let mut next = Some(String::new());
-    while let Some(from) = next {
-        let page = RemoveRetained { filter: filter.to_owned(), from, limit: 0 };
-        let outcome = member.ask(PlanFlags::DRY_RUN.of(page)).await?;
-        whole.add_page(outcome.plan);
-        next = outcome.answer.and_then(|answer| answer.next);
-    }
-    Ok(whole.into_plan())
+    let page = |from| RemoveRetained { filter: filter.to_owned(), from, limit: 0 };
+    let dry_run = async |from| member.ask(PlanFlags::DRY_RUN.of(page(from))).await;
+    WholePlan::of_pages(dry_run, |page| page.next).await
 }
 
 fn messages(count: u64) -> String {

@@ -45,14 +45,8 @@ pub(super) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let Arguments { filter, wait, plan, stream: Named { name, shown } } = arguments;
     let member = shown.target.serving().await?;
     let page = |from| PurgeStream { name: name.clone(), filter: filter.clone(), from };
-    let mut whole = WholePlan::default();
-    let mut next = Some(String::new());
-    while let Some(from) = next {
-        let outcome = member.ask(PlanFlags::DRY_RUN.of(page(from))).await?;
-        whole.add_page(outcome.plan);
-        next = outcome.answer.and_then(|answer| answer.next);
-    }
-    let whole = whole.into_plan();
+    let dry_run = async |from| member.ask(PlanFlags::DRY_RUN.of(page(from))).await;
+    let whole = WholePlan::of_pages(dry_run, |page| page.next).await?;
     if plan.dry_run {
         return plan.show(quartet_admin::plan::Outcome { plan: whole, answer: None }, shown.json);
     }

@@ -50,7 +50,7 @@ impl Caller {
     /// `None` if the stream or the work queue is not the caller's.
     pub(super) fn seen_name<'a>(&self, stored: &'a str) -> Option<&'a str> {
         match self.namespace() {
-            Some(Namespace(tenant)) => stored.strip_prefix(tenant)?.strip_prefix(':'),
+            Some(namespace) => namespace.seen_name(stored),
             None => Some(stored),
         }
     }

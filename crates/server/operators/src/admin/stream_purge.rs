@@ -210,14 +210,11 @@ fn seen_by(caller: &Caller, mut page: Purged) -> Purged {
 
 /// Names what else may hold the messages that are purged from the stream `own`.
 fn warnings(broker: &Broker, caller: &Caller, own: &Receiver, filter: &TopicFilter) -> Vec<String> {
-    let is_callers = |other: &Receiver| {
-        caller.tenant.is_none()
-            || other.kind != ReceiverKind::Link && caller.seen_name(other.name.as_str()).is_some()
-    };
     let has_retained = !broker.inspect().retained_page(filter, "", 16).items.is_empty();
     let mut others = broker.receivers_with_copies(filter);
-    others.retain(|other| other != own && is_callers(other));
+    others.retain(|other| other != own);
     if caller.tenant.is_some() {
+        others.retain(|other| other.kind != ReceiverKind::Link);
         let names = others
             .iter()
             .filter_map(|other| Some((other.kind.name(), caller.seen_name(other.name.as_str())?)));

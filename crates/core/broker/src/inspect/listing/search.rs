@@ -7,7 +7,6 @@ use core::cmp::Reverse;
 use core::ops::Bound::{Excluded, Unbounded};
 
 use crate::broker::Broker;
-use crate::inspect::device::UsedSecret;
 use crate::inspect::listing::{Page, SessionSummary};
 use crate::receivers::session::Session;
 use crate::values::digest::length;
@@ -59,11 +58,10 @@ impl SessionQuery {
         let has_left_by = |date| {
             session.is_offline() && broker.inspect().date_of_visit(session).is_some_and(|left| left <= date)
         };
-        let is_old = |secret| secret != UsedSecret::Current;
         (self.includes_internal || session.link.is_none())
             && (!self.connected || broker.cluster.live(session).is_some())
             && self.offline_since.is_none_or(has_left_by)
-            && (!self.has_old_secret || broker.inspect().secret_of(session).is_some_and(is_old))
+            && (!self.has_old_secret || broker.inspect().has_old_secret(session))
     }
 }
 
