@@ -76,6 +76,8 @@ impl OnlyVoter {
 pub enum Evidence {
     /// A node of an existing cluster has called this empty node, or another empty seed, as its member.
     CalledAsMember,
+    /// The command that has started this process has just made its directory, for a new cluster. So the disk was never emptied.
+    MadeForNewCluster,
     /// This process has stored a new boot number on the disk: at its start, or after the cluster had declared it down.
     BootStored(Boot),
     /// The cluster knows this boot of the node: a peer has refused a call for it, or it was in the log at the start.
@@ -127,6 +129,7 @@ pub enum Permission {
 pub struct OwnDisk {
     started: Moment,
     is_called: bool,
+    is_made_for_new_cluster: bool,
     /// The boots that this process has counted.
     boots: Option<RangeInclusive<Boot>>,
     has_asked_members: bool,
@@ -141,6 +144,7 @@ impl OwnDisk {
         Self {
             started,
             is_called: false,
+            is_made_for_new_cluster: false,
             boots: None,
             has_asked_members: false,
             committed: EntryId::default(),
@@ -152,6 +156,7 @@ impl OwnDisk {
     pub fn learn(&mut self, evidence: Evidence) {
         match evidence {
             Evidence::CalledAsMember => self.is_called = true,
+            Evidence::MadeForNewCluster => self.is_made_for_new_cluster = true,
             Evidence::BootStored(boot) => {
                 self.boots = Some(self.boots.as_ref().map_or(boot, |boots| *boots.start())..=boot);
             }
@@ -208,7 +213,7 @@ impl OwnDisk {
     pub fn permission_to_found(&self, now: Moment) -> Permission {
         if self.is_called {
             Permission::No
-        } else if now < self.started + CALLS_WITHIN {
+        } else if now < self.started + CALLS_WITHIN && !self.is_made_for_new_cluster {
             Permission::NotYet
         } else {
             Permission::Yes
@@ -263,6 +268,13 @@ mod tests {
             [Permission::NotYet, Permission::Yes, Permission::Yes]
         );
         assert_eq!(times.map(|now| after([CalledAsMember]).permission_to_found(now)), [Permission::No; 3]);
+    }
+
+    #[test]
+    fn directory_that_was_made_for_a_new_cluster_needs_no_wait_but_still_heeds_a_call() {
+        let now = Moment(Duration::ZERO);
+        assert_eq!(after([MadeForNewCluster]).permission_to_found(now), Permission::Yes);
+        assert_eq!(after([MadeForNewCluster, CalledAsMember]).permission_to_found(now), Permission::No);
     }
 
     #[test]

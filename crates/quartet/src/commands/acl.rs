@@ -16,11 +16,14 @@ use quartet_acl::AccessList;
 use quartet_admin::access::{self, GetAccessList, ReplaceAccessList};
 use quartet_admin::members::Member;
 use quartet_admin::nodes::Node;
+use quartet_admin::plan::{Outcome, Plan};
 use quartet_configuration::access_file;
 use quartet_replica::Serving;
 use quartet_units::words;
+use serde_json::json;
 
-use super::plan::PlanFlags;
+use super::output::Output;
+use super::plan::{PlanFlags, in_words, print_warnings};
 use super::target::Target;
 
 /// Show, test and change the ACL, which says who may publish and receive what.
@@ -72,21 +75,28 @@ async fn in_force(target: &Target) -> anyhow::Result<(Member, access::AccessList
     Ok((member, reply, list))
 }
 
-/// Replaces the ACL `old` with `text`, and prints what that costs. Returns the log index from which the new ACL applies, or `None` after a
-/// dry run.
+/// Replaces the ACL `old` with `text`. It prints the new ACL or, after a dry run, the plan. `summary` gets the log index from which the new
+/// ACL applies, which a dry run lacks.
 async fn replace(
     member: &Member,
     old: &access::AccessList,
     text: &str,
-    plan: PlanFlags,
-) -> anyhow::Result<Option<u64>> {
+    (plan, output): (PlanFlags, Output),
+    summary: impl FnOnce(Option<u64>) -> String,
+) -> anyhow::Result<ExitCode> {
     let request = ReplaceAccessList { text: text.to_owned(), replaces: old.loaded };
     let outcome = member.address.in_cluster(&old.cluster_id).ask(plan.of(request)).await;
-    let mut outcome = outcome.with_context(|| member.name.clone())?;
-    // The command prints the rules itself.
-    outcome.plan.differences.clear();
-    plan.print(&outcome.plan)?;
-    Ok(outcome.answer.map(|new| new.loaded))
+    let Outcome { plan, answer } = outcome.with_context(|| member.name.clone())?;
+    if let Some(new) = answer {
+        print_warnings(&plan);
+        output.print(&new, |new| summary(Some(new.loaded)))?;
+    } else {
+        output.print(&json!({ "plan": plan }), |_| {
+            // The command has printed the rules itself.
+            in_words(&Plan { differences: Vec::new(), ..plan.clone() }) + &summary(None)
+        })?;
+    }
+    Ok(ExitCode::SUCCESS)
 }
 
 fn count_rules(list: &AccessList) -> String {

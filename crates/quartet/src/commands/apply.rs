@@ -18,9 +18,10 @@ use quartet_admin::plan::{Plan, reason_to_need_force};
 use quartet_admin::resources::{
     ApplyResources, GENERATED, IsFileApplied, Kind, ListResources, NoteAppliedFile, Resource,
 };
-use quartet_admin::resources::{FinishRun, Run, SwitchResources, UNFINISHED};
+use quartet_admin::resources::{FinishRun, Run, SwitchResources};
 use quartet_configuration::settings::retired;
 use quartet_units::{Span, parse_span, words};
+use serde::Serialize;
 
 use super::any_member::AnyMember;
 use super::plan::cautions;
@@ -30,11 +31,16 @@ use super::table::escaped;
 use super::target::Target;
 use super::user::secrets_file::SecretsFile;
 use crate::cluster_file::{ClusterFile, Entry};
+use difference::ShownChange;
 use plan::{Change, batches};
 use switch::Division;
 
 /// The exit code of a dry run that finds a difference. 1 is a failure, as everywhere.
 const DRIFT: u8 = 3;
+
+/// The pause between two looks for a node that serves.
+const SHORTEST_PAUSE: Duration = Duration::from_millis(10);
+const LONGEST_PAUSE: Duration = Duration::from_millis(200);
 
 /// Change the ACL, settings, streams, queues, links, limits and users to match a file
 ///
@@ -81,24 +87,40 @@ pub(crate) struct Arguments {
 
     #[command(flatten)]
     target: Target,
+
+    /// `quartet dev` applies its file to nodes that still hold their clients back.
+    #[arg(skip)]
+    is_for_dev: bool,
+}
+
+/// The answer of the command.
+#[derive(Default, Serialize)]
+struct Report {
+    /// Whether the cluster was changed.
+    applied: bool,
+    changes: Vec<ShownChange>,
+    /// What `--prune` has left.
+    notes: Vec<String>,
+    plan: Plan,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
-    arguments.apply(ClusterFile::load(&arguments.file)?).await
+    let report = arguments.apply(ClusterFile::load(&arguments.file)?).await?;
+    // A closed pipe must not change the exit code.
+    arguments.target.output.print(&report, |_| String::new()).ok();
+    Ok(if arguments.dry_run && !report.changes.is_empty() { DRIFT.into() } else { ExitCode::SUCCESS })
 }
 
 impl Arguments {
-    async fn apply(&self, file: ClusterFile) -> anyhow::Result<ExitCode> {
-        let (mut member, owner, digest) = (
-            self.serving().await?,
-            file.owner.clone(),
-            file.digest(self.prune) + if self.adopt { " adopt" } else { "" },
-        );
+    async fn apply(&self, file: ClusterFile) -> anyhow::Result<Report> {
+        let mut member = self.serving().await?;
+        let owner = file.owner.clone();
+        let digest = file.digest(self.prune) + if self.adopt { " adopt" } else { "" };
         let was_applied =
             member.ask(IsFileApplied { owner: owner.clone(), digest: digest.clone() }).await?.is_applied;
         if was_applied && self.if_changed {
             self.say(&format!("{} is applied already; nothing is changed", self.file.display()));
-            return Ok(ExitCode::SUCCESS);
+            return Ok(Report::default());
         }
         let mut plan = plan::make(&mut member, file, self.prune, self.adopt).await?;
         let renames = renames::find(&mut plan.changes);
@@ -111,12 +133,19 @@ impl Arguments {
                 "{left_over} changes do not fit into one step, and follow a moment after the others"
             ));
         }
-        let lines = plan.changes.iter().map(difference::lines).chain(plan.notes);
-        lines.chain(cautions(&cost).map(|text| escaped(&text))).for_each(|text| self.say(&text));
-        let (has_changes, counts) = (!plan.changes.is_empty(), difference::counts(&plan.changes));
+        let mut report = Report { notes: plan.notes, plan: cost.clone(), ..Report::default() };
+        for change in plan.changes.iter().map(ShownChange::of) {
+            self.say(&change.lines());
+            report.changes.push(change);
+        }
+        for line in report.notes.iter().cloned().chain(cautions(&cost).map(|text| escaped(&text))) {
+            self.say(&line);
+        }
+        let has_changes = !plan.changes.is_empty();
+        let counts = difference::counts(&report.changes);
         if self.dry_run {
             self.say(&format!("{counts}; nothing is changed"));
-            return Ok(if has_changes { DRIFT.into() } else { ExitCode::SUCCESS });
+            return Ok(report);
         }
         if let Some(why) = reason_to_need_force(&cost.losses).filter(|_| !self.force) {
             bail!("{}; nothing is changed. Accept that with --force", escaped(&why));
@@ -152,17 +181,22 @@ impl Arguments {
         } else {
             format!("{counts}; nothing is changed")
         });
-        Ok(ExitCode::SUCCESS)
+        Ok(Report { applied: has_changes, ..report })
     }
 
     async fn serving(&self) -> anyhow::Result<AnyMember> {
-        let (begun, most) = (Instant::now(), self.wait.map_or(Duration::ZERO, |wait| wait.0));
+        let begun = Instant::now();
+        let most = self.wait.map_or(Duration::ZERO, |wait| wait.0);
         // Fail at once on invalid address flags, because waiting would not fix them.
         self.target.addresses()?;
         loop {
             match AnyMember::of(&self.target).await {
                 Ok(member) if member.current().serving() => return Ok(member),
-                _ if begun.elapsed() < most => tokio::time::sleep(Duration::from_millis(200)).await,
+                Ok(member) if self.is_for_dev && member.current().is_held_by_dev() => return Ok(member),
+                // A local cluster is ready within moments, and one that takes longer is asked less often.
+                _ if begun.elapsed() < most => {
+                    tokio::time::sleep((begun.elapsed() / 10).clamp(SHORTEST_PAUSE, LONGEST_PAUSE)).await
+                }
                 Ok(_) => bail!("no node serves; see quartet status, or add --wait 5min"),
                 Err(error) => return Err(error),
             }
@@ -181,9 +215,9 @@ impl Arguments {
                 escaped(loss)
             );
         }
-        match (changes.iter().filter(|change| change.needs_secret()).count(), &self.secrets) {
+        match (changes.iter().filter(|change| change.user.needs_secret).count(), &self.secrets) {
             (0, Some(path)) if !SecretsFile::is_unfinished(path) => Ok(None),
-            (_, Some(path)) => SecretsFile::open(path).map(Some),
+            (_, Some(path)) => SecretsFile::open(path, self.target.output).map(Some),
             (0, None) => Ok(None),
             (users, None) => bail!(
                 "the file names no secret for {}; nothing is changed. Generate them with --secrets FILE, or write password_env, \
@@ -202,7 +236,8 @@ impl Arguments {
         is_carried: Vec<bool>,
         shown: &Plan,
     ) -> anyhow::Result<Vec<Change>> {
-        let (mut resources, mut rest) = (Vec::new(), Vec::new());
+        let mut resources = Vec::new();
+        let mut rest = Vec::new();
         for (is_carried, change) in is_carried.into_iter().zip(changes) {
             if is_carried {
                 resources.push((change.entry.kind, change.entry.resource));
@@ -212,16 +247,10 @@ impl Arguments {
         }
         // Without a new ACL or new groups, nobody gains a right that a user could use before its record is written. An interrupted run
         // has switched its users already.
-        let is_regrouped = |Change { difference: it, .. }: &Change| {
-            !it.after.is_null() && it.after[UNFINISHED].is_null() && it.before["groups"] != it.after["groups"]
-        };
         let changes_rights = resources.iter().any(|(kind, _)| *kind == Kind::Acl)
-            || rest.iter().any(is_regrouped) && rest.len() + resources.len() > 1;
-        let users = Vec::from_iter(
-            rest.iter()
-                .filter_map(switch::next_rights)
-                .filter(|user| changes_rights || user.is_barred && !resources.is_empty()),
-        );
+            || rest.iter().any(|change| change.user.is_regrouped) && rest.len() + resources.len() > 1;
+        let mut users = Vec::from_iter(rest.iter_mut().filter_map(|change| change.user.next_rights.take()));
+        users.retain(|user| changes_rights || user.is_barred && !resources.is_empty());
         if !resources.is_empty() || !users.is_empty() {
             let request = SwitchResources {
                 run: run.clone(),
@@ -268,18 +297,14 @@ impl Arguments {
     /// nor the exit code.
     fn say(&self, text: &str) {
         let prints_secrets = self.secrets.as_ref().is_some_and(|path| path.as_os_str() == "-");
-        if prints_secrets {
-            writeln!(anstream::stderr(), "{text}")
-        } else {
-            writeln!(anstream::stdout(), "{text}")
-        }
-        .ok();
+        if prints_secrets { writeln!(anstream::stderr(), "{text}") } else { self.target.output.say(text) }
+            .ok();
     }
 }
 
 /// Gives each new user without a secret a generated one, which is on disk before it is used.
 fn generate(secrets: &mut SecretsFile, changes: &mut [Change]) -> anyhow::Result<()> {
-    for change in changes.iter_mut().filter(|change| change.needs_secret()) {
+    for change in changes.iter_mut().filter(|change| change.user.needs_secret) {
         let Resource { name, value } = &mut change.entry.resource;
         value[GENERATED] = secrets.secret_for(name).into();
     }

@@ -19,7 +19,7 @@ use super::target::Target;
 ///   quartet audit
 ///   quartet audit --search press-7 --last 1000 --json
 #[derive(Args, Debug)]
-#[command(verbatim_doc_comment)]
+#[command(verbatim_doc_comment, mut_arg("json", |flag| flag.help("Print only JSON on standard output, one object for each change")))]
 pub(crate) struct Arguments {
     /// Number of changes to list
     #[arg(long, short = 'n', value_name = "COUNT", default_value_t = 50)]
@@ -31,13 +31,9 @@ pub(crate) struct Arguments {
 
     #[command(flatten)]
     target: Target,
-
-    /// Print JSON for programs, one object for each change
-    #[arg(long)]
-    json: bool,
 }
 
-pub(crate) async fn run(Arguments { last, search, target, json }: Arguments) -> anyhow::Result<ExitCode> {
+pub(crate) async fn run(Arguments { last, search, target }: Arguments) -> anyhow::Result<ExitCode> {
     let (member, mut records, mut next) = (target.newest().await?, Vec::new(), Some(String::new()));
     while let Some(from) = next.filter(|_| records.len() < last as usize) {
         let page = member
@@ -49,9 +45,12 @@ pub(crate) async fn run(Arguments { last, search, target, json }: Arguments) -> 
     // Print the oldest record first, so that the newest ends up next to the shell prompt.
     records.reverse();
     let mut out = anstream::stdout().lock();
-    match json {
-        true => records.iter().try_for_each(|record| writeln!(out, "{}", serde_json::json!(record)))?,
-        false => write!(out, "{}", table(&records))?,
+    if target.output.json {
+        for record in &records {
+            writeln!(out, "{}", serde_json::json!(record))?;
+        }
+    } else {
+        write!(out, "{}", table(&records))?;
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -1,6 +1,5 @@
 //! The subcommands of `quartet ban`, which add, list and lift bans by client id, user name or IP address.
 
-use std::io::Write;
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
@@ -45,10 +44,6 @@ pub(crate) enum Command {
     List {
         #[command(flatten)]
         target: Target,
-
-        /// Print JSON for programs, one object for each page
-        #[arg(long)]
-        json: bool,
     },
     /// Lift a ban
     ///
@@ -94,26 +89,29 @@ impl Whom {
 }
 
 pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
-    let mut out = anstream::stdout();
     match command {
         Command::Add { whom, reason, until, plan, target } => {
             let (kind, value) = whom.parts();
-            let ban =
-                plan.ask(&target, AddBan { body: NewBan { kind, value, reason, until } }, false).await?;
-            let until = ban.until.map(|until| format!(" until {until}")).unwrap_or_default();
-            writeln!(out, "{} {} is banned on all nodes{until}", name_of(kind), escaped_name(&ban.value))?;
+            let ban = plan.ask(&target, AddBan { body: NewBan { kind, value, reason, until } }).await?;
+            let until = ban.until.as_ref().map(|until| format!(" until {until}")).unwrap_or_default();
+            target.print(&ban, |ban| {
+                format!("{} {} is banned on all nodes{until}", name_of(kind), escaped_name(&ban.value))
+            })
         }
-        Command::List { target, json } => {
+        Command::List { target } => {
             let member = target.newest().await?;
-            pages::print(async |from| member.ask(ListBans { from, limit: 0 }).await, json, table).await?;
+            pages::print(async |from| member.ask(ListBans { from, limit: 0 }).await, target.output, table)
+                .await?;
+            Ok(ExitCode::SUCCESS)
         }
         Command::Remove { whom, plan, target } => {
             let (kind, value) = whom.parts();
-            let ban = plan.ask(&target, RemoveBan { kind, value }, false).await?;
-            writeln!(out, "the ban of {} {} is lifted", name_of(kind), escaped_name(&ban.value))?;
+            let ban = plan.ask(&target, RemoveBan { kind, value }).await?;
+            target.print(&ban, |ban| {
+                format!("the ban of {} {} is lifted", name_of(kind), escaped_name(&ban.value))
+            })
         }
     }
-    Ok(ExitCode::SUCCESS)
 }
 
 fn table(page: &Bans) -> Table {

@@ -1,18 +1,18 @@
 //! The subcommands of `quartet dead-letters`, which list, retry and clear what the cluster has acknowledged and could not deliver.
 
-use std::io::Write;
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
 use quartet_admin::dead_letters::{
-    ClearDeadLetters, DeadLetterPage, DeadReason, GetDeadLetter, ListDeadLetters, RetriedLetters,
-    RetryDeadLetters, Selection,
+    ClearDeadLetters, ClearedLetters, DeadLetterPage, DeadReason, GetDeadLetter, ListDeadLetters,
+    RetriedLetters, RetryDeadLetters, Selection,
 };
 use quartet_admin::members::Member;
 use quartet_units::words;
 use serde_json::json;
 
+use super::output::Output;
 use super::pages;
 use super::plan::PlanFlags;
 use super::table::{Align, Cell, Table};
@@ -30,9 +30,6 @@ pub(crate) enum Command {
         which: Which,
         #[command(flatten)]
         target: Target,
-        /// Print JSON for programs, one object for each page
-        #[arg(long)]
-        json: bool,
     },
     /// Print one dead letter with its payload, as JSON
     Show {
@@ -60,9 +57,6 @@ pub(crate) enum Command {
         which: Which,
         #[command(flatten)]
         target: Target,
-        /// Print JSON for programs
-        #[arg(long)]
-        json: bool,
     },
     /// Delete dead letters
     ///
@@ -114,7 +108,7 @@ fn parse_reason(text: &str) -> Result<DeadReason, serde_json::Error> {
 
 pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
     match command {
-        Command::List { which, target, json } => {
+        Command::List { which, target } => {
             let member = target.newest().await?;
             let Selection { client_id, filter, reason, .. } = which.selection(Vec::new());
             let page = async |from| {
@@ -128,23 +122,23 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
                     })
                     .await
             };
-            pages::print(page, json, table).await?;
+            pages::print(page, target.output, table).await?;
         }
         Command::Show { number, target } => {
             let letter = target.newest().await?.ask(GetDeadLetter { number }).await?;
-            writeln!(anstream::stdout(), "{:#}", json!(letter))?;
+            Output::JSON.print(&letter, |_| String::new())?;
         }
-        Command::Retry { numbers, which, target, json } => {
-            retry(&target.newest().await?, which.selection(numbers), json).await?
+        Command::Retry { numbers, which, target } => {
+            retry(&target.newest().await?, which.selection(numbers), target.output).await?
         }
         Command::Clear { numbers, which, plan, target } => {
-            clear(&target.newest().await?, which.selection(numbers), plan).await?
+            clear(&target.newest().await?, which.selection(numbers), plan, target.output).await?
         }
     }
     Ok(ExitCode::SUCCESS)
 }
 
-async fn retry(member: &Member, selection: Selection, as_json: bool) -> anyhow::Result<()> {
+async fn retry(member: &Member, selection: Selection, output: Output) -> anyhow::Result<()> {
     let mut sum = RetriedLetters::default();
     let request =
         async |from| member.ask(RetryDeadLetters { body: Selection { from, ..selection.clone() } }).await;
@@ -159,8 +153,7 @@ async fn retry(member: &Member, selection: Selection, as_json: bool) -> anyhow::
         Ok(())
     })
     .await;
-    let report = if as_json { format!("{:#}", json!(sum)) } else { retried_in_words(&sum) };
-    writeln!(anstream::stdout(), "{report}")?;
+    output.print(&sum, retried_in_words)?;
     result?;
     if let Some(why) = sum.stopped {
         bail!(why);
@@ -188,10 +181,10 @@ fn retried_in_words(sum: &RetriedLetters) -> String {
     lines.join("\n")
 }
 
-async fn clear(member: &Member, selection: Selection, plan: PlanFlags) -> anyhow::Result<()> {
+async fn clear(member: &Member, selection: Selection, plan: PlanFlags, output: Output) -> anyhow::Result<()> {
     let request = |from| ClearDeadLetters { body: Selection { from, ..selection.clone() } };
     let dry_run = async |from| member.ask(PlanFlags::DRY_RUN.of(request(from))).await;
-    plan.accept(&WholePlan::of_pages(dry_run, |page| page.next).await?)?;
+    plan.accept(&WholePlan::of_pages(dry_run, |page| page.next).await?, output)?;
 
     let mut cleared = 0;
     let page =
@@ -201,7 +194,9 @@ async fn clear(member: &Member, selection: Selection, plan: PlanFlags) -> anyhow
         Ok(())
     })
     .await;
-    writeln!(anstream::stdout(), "cleared {}", words::count(cleared, "dead letter"))?;
+    output.print(&ClearedLetters { cleared, next: None }, |_| {
+        format!("cleared {}", words::count(cleared, "dead letter"))
+    })?;
     result
 }
 

@@ -1,15 +1,15 @@
 //! The subcommands of `quartet delayed`, which list and cancel the messages that wait for delayed publishing.
 
 use std::collections::HashSet;
-use std::io::Write;
 use std::process::ExitCode;
 
 use anyhow::{Context, ensure};
 use clap::{ArgGroup, Subcommand};
-use quartet_admin::delayed::{AT_ONCE, CancelDelayed, DelayedMessages, ListDelayed, Numbers};
+use quartet_admin::delayed::{AT_ONCE, CancelDelayed, Cancelled, DelayedMessages, ListDelayed, Numbers};
 use quartet_admin::members::Member;
 use quartet_units::words;
 
+use super::output::Output;
 use super::pages;
 use super::plan::PlanFlags;
 use super::progress::{Progress, interruptible};
@@ -27,9 +27,6 @@ pub(crate) enum Command {
         filter: Option<String>,
         #[command(flatten)]
         target: Target,
-        /// Print JSON for programs, one object for each page
-        #[arg(long)]
-        json: bool,
     },
     /// Cancel delayed messages
     ///
@@ -56,11 +53,11 @@ pub(crate) enum Command {
 
 pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
     match command {
-        Command::List { filter, target, json } => {
+        Command::List { filter, target } => {
             let (member, filter) = (target.newest().await?, filter.unwrap_or_default());
             pages::print(
                 async |from| member.ask(ListDelayed { filter: filter.clone(), from, limit: 0 }).await,
-                json,
+                target.output,
                 table,
             )
             .await?;
@@ -76,13 +73,18 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
                 })
                 .await?;
             }
-            cancel(&member, numbers, plan).await?;
+            cancel(&member, numbers, plan, target.output).await?;
         }
     }
     Ok(ExitCode::SUCCESS)
 }
 
-async fn cancel(member: &Member, mut numbers: Vec<u64>, plan: PlanFlags) -> anyhow::Result<()> {
+async fn cancel(
+    member: &Member,
+    mut numbers: Vec<u64>,
+    plan: PlanFlags,
+    output: Output,
+) -> anyhow::Result<()> {
     // A number in two pages would be planned twice.
     let mut seen = HashSet::new();
     numbers.retain(|number| seen.insert(*number));
@@ -92,7 +94,7 @@ async fn cancel(member: &Member, mut numbers: Vec<u64>, plan: PlanFlags) -> anyh
         let outcome = member.ask(PlanFlags::DRY_RUN.of(request(page))).await?;
         whole.add_page(outcome.plan);
     }
-    plan.accept(&whole.into_plan())?;
+    plan.accept(&whole.into_plan(), output)?;
     let mut progress = Progress::new(numbers.len() as u64, "message", "cancelled");
     let mut due = 0;
     let result = interruptible(async {
@@ -113,7 +115,9 @@ async fn cancel(member: &Member, mut numbers: Vec<u64>, plan: PlanFlags) -> anyh
     } else {
         String::new()
     };
-    Ok(writeln!(anstream::stdout(), "cancelled {}{doubt}", words::count(cancelled, "message"))?)
+    Ok(output.print(&Cancelled { cancelled, due_meanwhile: due }, |_| {
+        format!("cancelled {}{doubt}", words::count(cancelled, "message"))
+    })?)
 }
 
 fn table(page: &DelayedMessages) -> Table {

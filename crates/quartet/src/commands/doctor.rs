@@ -21,6 +21,7 @@ use clap::Args;
 use quartet_configuration::{Config, Overrides};
 
 use super::config_file;
+use super::output::Output;
 use crate::{system, test_aids};
 use finding::{Finding, Severity};
 
@@ -54,9 +55,8 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "SECTION.KEY=VALUE")]
     set: Vec<String>,
 
-    /// Print JSON for programs
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: Output,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
@@ -87,7 +87,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
             .map(|found| Finding::new("environment", Severity::Poor, found, test_aids::REMEDY)),
     );
     let mut out = anstream::stdout().lock();
-    if arguments.json {
+    if arguments.output.json {
         let all: Vec<_> = findings.iter().map(Finding::json).collect();
         writeln!(out, "{:#}", serde_json::Value::from(all))?;
     } else {

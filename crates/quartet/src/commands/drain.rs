@@ -1,6 +1,5 @@
 //! `quartet drain`: stops a node gracefully, and waits until it has exited.
 
-use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -9,6 +8,7 @@ use clap::Args;
 use quartet_admin::nodes::{Drain, GetNode};
 use quartet_admin::{Error, members};
 use quartet_units::words;
+use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::calendar;
@@ -63,11 +63,11 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         members::check_release(&before).map_err(failed)?;
     }
     let reply = address.ask(Drain { force: arguments.force }).await.map_err(failed)?;
-    let mut out = anstream::stdout();
+    let answer =
+        |stopped: bool| json!({ "node": name, "stopped": stopped, "connections": reply.connections });
     let clients = words::count(reply.connections, "client");
     if arguments.no_wait {
-        writeln!(out, "{name} is draining, with {clients}")?;
-        return Ok(ExitCode::SUCCESS);
+        return arguments.target.print(&answer(false), |_| format!("{name} is draining, with {clients}"));
     }
     let most = Duration::from_millis(reply.wait_milliseconds.saturating_add(reply.timeout_milliseconds));
     let until = Instant::now() + most + MARGIN;
@@ -80,8 +80,9 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
             Err(_) => false,
         };
         if stopped {
-            writeln!(out, "{name} has stopped; it had {clients}")?;
-            return Ok(ExitCode::SUCCESS);
+            return arguments
+                .target
+                .print(&answer(true), |_| format!("{name} has stopped; it had {clients}"));
         }
     }
     bail!("{name} has not stopped after {}; its log says why", calendar::span(most + MARGIN))

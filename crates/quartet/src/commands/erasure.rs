@@ -9,7 +9,6 @@ use clap::Args;
 use quartet_admin::erasure::{Erasure, GetErasure, StartErasure};
 use quartet_units::{parse_duration, words};
 
-use super::stream::Shown;
 use super::target::Target;
 
 const POLL: Duration = Duration::from_millis(500);
@@ -43,7 +42,7 @@ pub(crate) struct Arguments {
     wait: WaitFlags,
 
     #[command(flatten)]
-    shown: Shown,
+    target: Target,
 }
 
 #[derive(Args, Clone, Copy, Debug)]
@@ -57,14 +56,13 @@ pub(crate) struct WaitFlags {
     wait_timeout: Duration,
 }
 
-pub(super) async fn run(Arguments { check, wait, shown }: Arguments) -> anyhow::Result<ExitCode> {
-    let target = &shown.target;
+pub(super) async fn run(Arguments { check, wait, target }: Arguments) -> anyhow::Result<ExitCode> {
     let mut erasure =
         if check { target.ask(GetErasure::default()).await? } else { target.ask(StartErasure {}).await? };
     if wait.wait {
-        erasure = wait.wait_for_nodes(target).await?;
+        erasure = wait.wait_for_nodes(&target).await?;
     }
-    shown.write(&erasure, |erasure| match erasure.number {
+    target.output.print(&erasure, |erasure| match erasure.number {
         Some(0) => "no erasure has been asked for".to_owned(),
         _ if erasure.finished => FINISHED.to_owned(),
         _ if check => lagging(erasure),

@@ -34,7 +34,11 @@ pub(crate) async fn run(Arguments { no_users, target }: Arguments) -> anyhow::Re
         export.add(kind, listed(&mut member, kind).await?.into_iter().map(|(resource, _)| resource));
     }
     // Print only after everything is fetched, because a partial file would still be valid input for `quartet apply`.
-    std::io::stdout().write_all(export.text.as_bytes())?;
+    if target.output.json {
+        target.output.print(&export.text.parse::<toml::Table>()?, |_| String::new())?;
+    } else {
+        std::io::stdout().write_all(export.text.as_bytes())?;
+    }
     let mut notes = anstream::stderr();
     writeln!(
         notes,

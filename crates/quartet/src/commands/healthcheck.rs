@@ -12,9 +12,11 @@ use hyper::{Request, StatusCode};
 use quartet_configuration::{Config, Overrides};
 use quartet_egress::http::{HttpConnection, read_body};
 use quartet_units::{Span, parse_span};
+use serde_json::json;
 use tokio::net::TcpStream;
 
 use super::config_file::ConfigFile;
+use super::output::Output;
 
 /// Check whether a node is ready for clients; made for containers, which have no curl
 ///
@@ -43,6 +45,9 @@ pub(crate) struct Arguments {
     /// How long the answer may take
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = parse_span)]
     timeout: Span,
+
+    #[command(flatten)]
+    output: Output,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
@@ -54,12 +59,13 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let answer = tokio::time::timeout(arguments.timeout.0, get(&address, path)).await;
     let (status, body) =
         answer.with_context(|| format!("{address} does not answer within {}", arguments.timeout))??;
-    if status.is_success() {
-        write!(anstream::stdout(), "{body}")?;
-        return Ok(ExitCode::SUCCESS);
+    let is_well = status.is_success();
+    if !is_well {
+        write!(anstream::stderr(), "{body}")?;
     }
-    write!(anstream::stderr(), "{body}")?;
-    Ok(ExitCode::FAILURE)
+    let answer = json!({ "ok": is_well, "lines": Vec::from_iter(body.lines()) });
+    arguments.output.print(&answer, |_| if is_well { body.clone() } else { String::new() })?;
+    Ok(if is_well { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 async fn get(address: &str, path: &str) -> anyhow::Result<(StatusCode, String)> {

@@ -18,6 +18,7 @@ use clap::{ArgGroup, Args};
 use quartet_import::mosquitto::Placement;
 use quartet_import::{Installation, Node, emqx, mosquitto};
 
+use super::output::Output;
 pub(super) use directory::{STATE, unwritable};
 use machine::{Pipe, ThisMachine};
 
@@ -60,16 +61,17 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "FILE", conflicts_with = "from")]
     database: Option<PathBuf>,
 
-    /// Print JSON for programs
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: Output,
 
     #[command(flatten)]
     retained: retained::Flags,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
-    let Some(file) = &arguments.file else { return retained::run(arguments.retained, arguments.json).await };
+    let Some(file) = &arguments.file else {
+        return retained::run(arguments.retained, arguments.output.json).await;
+    };
     let nodes = nodes(&arguments.node)?;
     check_unused(&arguments.into)?;
     let installation = read(file, arguments.database.as_deref(), &nodes)?;
@@ -79,7 +81,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let text = report::text(&written);
     let saved = anstream::adapter::strip_str(&text).to_string();
     directory::write_file(&arguments.into.join(report::FILE), saved.as_bytes())?;
-    match arguments.json {
+    match arguments.output.json {
         true => writeln!(anstream::stdout(), "{:#}", report::json(&written))?,
         false => write!(anstream::stdout(), "{text}")?,
     }

@@ -7,7 +7,6 @@ mod describe;
 mod refused;
 mod test;
 
-use std::io::Write;
 use std::process::ExitCode;
 
 use anyhow::{Context, anyhow};
@@ -18,7 +17,7 @@ use quartet_admin::links::{
 };
 use quartet_admin::members::{self, Member};
 use quartet_admin::{Error, Operation, everywhere};
-use serde_json::json;
+use serde::Serialize;
 
 use super::plan::PlanFlags;
 use crate::commands::target::Target;
@@ -51,7 +50,7 @@ pub(crate) enum Command {
     /// Examples:
     ///   quartet link list
     #[command(verbatim_doc_comment)]
-    List(LinkFlags),
+    List(Target),
     /// Show one link with its definition
     ///
     /// Exit codes: 0 shown; 1 there is no such link, or no node answers.
@@ -142,7 +141,7 @@ pub(crate) enum Command {
         #[arg(value_name = "GROUP/NODE")]
         edge_node: String,
         #[command(flatten)]
-        flags: LinkFlags,
+        target: Target,
     },
     /// Remove a link; nothing at its target is changed
     ///
@@ -160,34 +159,19 @@ pub(crate) enum Command {
 }
 
 #[derive(Args, Debug)]
-pub(crate) struct LinkFlags {
-    /// Print JSON for programs
-    #[arg(long)]
-    json: bool,
-
-    #[command(flatten)]
-    target: Target,
-}
-
-#[derive(Args, Debug)]
 pub(crate) struct NamedLink {
     /// Name of the link
     name: String,
 
     #[command(flatten)]
-    flags: LinkFlags,
+    target: Target,
 }
 
 pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
-    let mut code = ExitCode::SUCCESS;
-    let text = match command {
-        Command::Test(arguments) => {
-            let text;
-            (text, code) = test::run(*arguments).await?;
-            text
-        }
-        Command::Refused(arguments) => refused::run(arguments).await?,
-        Command::Retry { link, count, plan } => refused::retry(&link, count, plan).await?,
+    match command {
+        Command::Test(arguments) => return test::run(*arguments).await,
+        Command::Refused(arguments) => refused::run(arguments).await,
+        Command::Retry { link, count, plan } => refused::retry(&link, count, plan).await,
         Command::Skip { link, count, tenant, plan } => {
             let incoming = if tenant.is_some() {
                 "those that it would publish here are deleted; for others "
@@ -198,57 +182,43 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
                 .planned(plan, SkipMessages { name: link.name.clone(), count: Some(count), tenant })
                 .await?;
             let messages = quartet_units::words::count(count, "message");
-            link.text(
+            link.print(
                 &changed.link,
                 format!("the link {0} skips {messages}; {incoming}see quartet link refused {0}", link.name),
             )
         }
         Command::Dismiss(link) => {
             let changed = link.ask(DismissLosses { name: link.name.clone() }).await?;
-            link.text(&changed.link, format!("the losses of the link {} are dismissed", link.name))
+            link.print(&changed.link, format!("the losses of the link {} are dismissed", link.name))
         }
-        Command::Rebirth { edge_node, flags } => {
-            let asked = ask(&flags.target.newest().await?, AskRebirth { edge_node }).await?;
-            if flags.json {
-                json!(asked).to_string()
-            } else {
-                format!("the request is published on {}", asked.topic)
-            }
+        Command::Rebirth { edge_node, target } => {
+            let asked = ask(&target.newest().await?, AskRebirth { edge_node }).await?;
+            Ok(target
+                .output
+                .print_line(&asked, |asked| format!("the request is published on {}", asked.topic))?)
         }
-        Command::Add(arguments) => add::run(*arguments).await?,
-        Command::Change(arguments) => change::run(*arguments).await?,
+        Command::Add(arguments) => add::run(*arguments).await,
+        Command::Change(arguments) => change::run(*arguments).await,
         Command::Rename { link, new_name, plan } => {
-            let changed = plan
-                .ask(
-                    &link.flags.target,
-                    RenameLink { name: link.name.clone(), to: new_name },
-                    link.flags.json,
-                )
-                .await?;
-            link.text(&changed.link, format!("the link {} is now {}", link.name, changed.link.name))
+            let changed =
+                plan.ask(&link.target, RenameLink { name: link.name.clone(), to: new_name }).await?;
+            link.print(&changed.link, format!("the link {} is now {}", link.name, changed.link.name))
         }
-        Command::List(flags) => {
-            let links = all(&flags.target.members().await?).await?;
-            if flags.json {
-                json!(Links { links, ..Links::default() }).to_string()
-            } else {
-                describe::list(&links)
-            }
+        Command::List(target) => {
+            let links = Links { links: all(&target.members().await?).await?, ..Links::default() };
+            Ok(target.output.print_line(&links, |all| describe::list(&all.links))?)
         }
         Command::Show(link) => {
-            let found = link.find(&link.flags.target.members().await?).await?;
-            link.text(&found, describe::details(&found))
+            let found = link.find(&link.target.members().await?).await?;
+            link.print(&found, describe::details(&found))
         }
         Command::Pause { link, plan } => {
-            link.act(LinkAction::Pause, plan, "is paused; its messages wait").await?
+            link.act(LinkAction::Pause, plan, "is paused; its messages wait").await
         }
-        Command::Resume { link, plan } => link.act(LinkAction::Resume, plan, "continues").await?,
-        Command::Remove { link, plan } => link.act(LinkAction::Remove, plan, "is removed").await?,
-    };
-    if !text.is_empty() {
-        writeln!(anstream::stdout(), "{}", text.trim_end())?;
-    }
-    Ok(code)
+        Command::Resume { link, plan } => link.act(LinkAction::Resume, plan, "continues").await,
+        Command::Remove { link, plan } => link.act(LinkAction::Remove, plan, "is removed").await,
+    }?;
+    Ok(ExitCode::SUCCESS)
 }
 
 async fn ask<O: Operation>(member: &Member, request: O) -> anyhow::Result<O::Answer> {
@@ -283,19 +253,19 @@ impl NamedLink {
     }
 
     async fn planned<O: Operation>(&self, plan: PlanFlags, request: O) -> anyhow::Result<O::Answer> {
-        plan.show(self.ask(plan.of(request)).await?, self.flags.json)
+        plan.show(self.ask(plan.of(request)).await?, self.target.output)
     }
 
     async fn ask<O: Operation>(&self, request: O) -> anyhow::Result<O::Answer> {
-        ask(&self.flags.target.newest().await?, request).await
+        ask(&self.target.newest().await?, request).await
     }
 
-    async fn act(&self, action: LinkAction, plan: PlanFlags, result: &str) -> anyhow::Result<String> {
+    async fn act(&self, action: LinkAction, plan: PlanFlags, result: &str) -> anyhow::Result<()> {
         let link = self.change(action, String::new(), plan).await?.link;
-        Ok(self.text(&link, format!("the link {} {result}", self.name)))
+        self.print(&link, format!("the link {} {result}", self.name))
     }
 
-    fn text(&self, link: &Link, for_people: String) -> String {
-        if self.flags.json { json!(link).to_string() } else { for_people }
+    fn print(&self, answer: &impl Serialize, text: String) -> anyhow::Result<()> {
+        Ok(self.target.output.print_line(answer, |_| text)?)
     }
 }

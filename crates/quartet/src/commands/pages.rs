@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use super::output::Output;
 use super::table::Table;
 
 /// The rows of short pages are gathered up to this number, so that the headings are not repeated every few lines.
@@ -27,16 +28,16 @@ pub(super) async fn each<P: Serialize>(
     Ok(())
 }
 
-/// Prints a list as tables, or each page as one JSON object with `as_json`. Empty tables after the first are left out.
+/// Prints a list as tables, or each page as one line of JSON. Empty tables after the first are left out.
 pub(super) async fn print<P: Serialize>(
     ask: impl AsyncFnMut(String) -> anyhow::Result<P>,
-    as_json: bool,
+    output: Output,
     table: fn(&P) -> Table,
 ) -> anyhow::Result<()> {
-    let mut out = anstream::stdout();
-    match as_json {
-        true => each(ask, |_, json| Ok(writeln!(out, "{json}")?)).await,
-        false => write_tables(&mut out, ask, table).await,
+    if output.json {
+        each(ask, |_, json| Ok(writeln!(io::stdout(), "{json}")?)).await
+    } else {
+        write_tables(&mut anstream::stdout(), ask, table).await
     }
 }
 

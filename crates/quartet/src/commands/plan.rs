@@ -7,7 +7,9 @@ use anyhow::bail;
 use clap::Args;
 use quartet_admin::Operation;
 use quartet_admin::plan::{Consent, Outcome, Plan, Planned};
+use serde_json::json;
 
+use super::output::Output;
 use super::style::WARNING;
 use super::table::escaped;
 use super::target::Target;
@@ -43,13 +45,8 @@ impl PlanFlags {
     }
 
     /// Sends a change, and prints its plan as [`Self::show`] does.
-    pub(super) async fn ask<O: Operation>(
-        self,
-        target: &Target,
-        request: O,
-        as_json: bool,
-    ) -> anyhow::Result<O::Answer> {
-        self.show(target.ask(self.of(request)).await?, as_json)
+    pub(super) async fn ask<O: Operation>(self, target: &Target, request: O) -> anyhow::Result<O::Answer> {
+        self.show(target.ask(self.of(request)).await?, target.output)
     }
 
     /// Like [`Self::ask`], for an answer with warnings of its `own`, which the caller prints. The plan does not repeat those.
@@ -57,59 +54,44 @@ impl PlanFlags {
         self,
         target: &Target,
         request: O,
-        as_json: bool,
         own: fn(&O::Answer) -> &[String],
     ) -> anyhow::Result<O::Answer> {
         let mut outcome = target.ask(self.of(request)).await?;
         for warning in outcome.answer.iter().flat_map(own) {
             outcome.plan.warnings.retain(|planned| !planned.ends_with(warning));
         }
-        self.show(outcome, as_json)
+        self.show(outcome, target.output)
     }
 
     /// After a change, prints its warnings and returns its answer. After a dry run, prints the whole plan and returns [`DryRunEnded`].
-    pub(super) fn show<A>(self, Outcome { plan, answer }: Outcome<A>, as_json: bool) -> anyhow::Result<A> {
-        if self.dry_run && as_json {
-            writeln!(anstream::stdout(), "{:#}", serde_json::json!({ "plan": plan }))?;
-        } else {
-            self.print(&plan)?;
-            self.end_dry_run()?;
-        }
-        answer.filter(|_| !self.dry_run).ok_or_else(|| DryRunEnded.into())
+    pub(super) fn show<A>(self, Outcome { plan, answer }: Outcome<A>, output: Output) -> anyhow::Result<A> {
+        self.end_dry_run(&plan, output)?;
+        print_warnings(&plan);
+        answer.ok_or_else(|| DryRunEnded.into())
     }
 
     /// Decides on the plan of all pages, as a node does on that of one request. Each page is then sent with the operator's own flags.
-    pub(super) fn accept(self, plan: &Plan) -> anyhow::Result<()> {
-        if self.dry_run {
-            self.print(plan)?;
-            return self.end_dry_run();
-        }
+    pub(super) fn accept(self, plan: &Plan, output: Output) -> anyhow::Result<()> {
+        self.end_dry_run(plan, output)?;
         match plan.refusal_text() {
             Some(refusal) if !self.force => bail!(escaped(&refusal)),
             _ => Ok(()),
         }
     }
 
-    /// Prints a whole plan in a dry run, and otherwise its losses and warnings.
-    pub(super) fn print(self, plan: &Plan) -> std::io::Result<()> {
-        if !self.dry_run {
-            plan.losses.iter().map(|loss| &loss.text).chain(&plan.warnings).for_each(|text| warn(text));
-            return Ok(());
-        }
-        plan.differences
-            .iter()
-            .cloned()
-            .chain(cautions(plan))
-            .try_for_each(|line| writeln!(anstream::stdout(), "{}", escaped(&line)))
-    }
-
-    pub(super) fn end_dry_run(self) -> anyhow::Result<()> {
+    /// In a dry run, prints the whole plan and returns [`DryRunEnded`].
+    fn end_dry_run(self, plan: &Plan, output: Output) -> anyhow::Result<()> {
         if self.dry_run {
-            writeln!(anstream::stdout(), "{DryRunEnded}")?;
+            output.print(&json!({ "plan": plan }), |_| format!("{}{DryRunEnded}", in_words(plan)))?;
             return Err(DryRunEnded.into());
         }
         Ok(())
     }
+}
+
+/// A plan of a change that is not made yet, in whole lines.
+pub(super) fn in_words(plan: &Plan) -> String {
+    plan.differences.iter().cloned().chain(cautions(plan)).map(|line| escaped(&line) + "\n").collect()
 }
 
 /// The losses and warnings of a change that is not made yet.
@@ -121,6 +103,13 @@ pub(super) fn cautions(plan: &Plan) -> impl Iterator<Item = String> {
     losses
         .chain(plan.warnings.iter().map(|text| ("warning", text)))
         .map(|(label, text)| format!("{label}: {text}"))
+}
+
+/// Prints the losses and warnings of a change that is made.
+pub(super) fn print_warnings(plan: &Plan) {
+    for text in plan.losses.iter().map(|loss| &loss.text).chain(&plan.warnings) {
+        warn(text);
+    }
 }
 
 /// A closed stderr must not hide that the change was made, so its error is ignored.

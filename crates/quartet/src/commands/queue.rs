@@ -12,8 +12,9 @@ use quartet_admin::work_queues::{
 use quartet_units::words;
 
 use super::plan::PlanFlags;
-use super::stream::{Named, Shown};
+use super::stream::Named;
 use super::table::{Align, Cell, Table, facts};
+use super::target::Target;
 
 /// Hand each message to one worker, in order for each key, with retries and dead letters.
 #[derive(Debug, Subcommand)]
@@ -28,7 +29,7 @@ pub(crate) enum Command {
     #[command(verbatim_doc_comment, mut_arg("filter", |filter| filter.required(true)))]
     Add(Values),
     /// List the work queues
-    List(Shown),
+    List(Target),
     /// Show a work queue: its rules, its jobs and its workers
     Show(Named),
     /// Change the rules of a work queue; its jobs stay
@@ -93,24 +94,24 @@ impl Values {
 pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
     match command {
         Command::Add(values) => {
-            let (plan, (Named { name, shown }, body)) = (values.plan, values.parts());
-            define(&shown, plan, AddWorkQueue { name, body }).await
+            let (plan, (Named { name, target }, body)) = (values.plan, values.parts());
+            define(&target, plan, AddWorkQueue { name, body }).await
         }
         Command::Change(values) => {
-            let (plan, (Named { name, shown }, body)) = (values.plan, values.parts());
-            define(&shown, plan, ChangeWorkQueue { name, body }).await
+            let (plan, (Named { name, target }, body)) = (values.plan, values.parts());
+            define(&target, plan, ChangeWorkQueue { name, body }).await
         }
         Command::Jobs(list) => list.run().await,
         Command::Retry(retry) => retry.run().await,
         Command::Purge(purge) => purge.run().await,
-        Command::List(shown) => {
-            shown.print(&shown.target.newest().await?.ask(ListWorkQueues {}).await?, |all| list(&all.queues))
+        Command::List(target) => {
+            target.print(&target.newest().await?.ask(ListWorkQueues {}).await?, |all| list(&all.queues))
         }
-        Command::Show(Named { name, shown }) => {
-            shown.print(&shown.target.newest().await?.ask(GetWorkQueue { name }).await?, details)
+        Command::Show(Named { name, target }) => {
+            target.print(&target.newest().await?.ask(GetWorkQueue { name }).await?, details)
         }
-        Command::Remove { plan, queue: Named { name, shown } } => {
-            shown.print(&shown.change(plan, RemoveWorkQueue { name }).await?, |queue| {
+        Command::Remove { plan, queue: Named { name, target } } => {
+            target.print(&plan.ask(&target, RemoveWorkQueue { name }).await?, |queue| {
                 format!(
                     "the queue {} is removed, with {}",
                     queue.name,
@@ -122,11 +123,11 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
 }
 
 async fn define(
-    shown: &Shown,
+    target: &Target,
     plan: PlanFlags,
     request: impl Operation<Answer = WorkQueue>,
 ) -> anyhow::Result<ExitCode> {
-    shown.print(&plan.ask_beside(&shown.target, request, shown.json, |queue| &queue.warnings).await?, details)
+    target.print(&plan.ask_beside(target, request, |queue| &queue.warnings).await?, details)
 }
 
 fn list(queues: &[WorkQueue]) -> String {

@@ -1,13 +1,11 @@
 //! `quartet reload`: makes a node read its configuration again, and prints what has changed.
 
-use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Args;
 use quartet_admin::nodes::{ConfigChange, Reload, TakesEffect};
 use quartet_configuration::changes::Change;
 use quartet_configuration::reference::Applies;
-use serde_json::json;
 
 use super::target::Target;
 
@@ -31,30 +29,20 @@ pub(crate) struct Arguments {
 
     #[command(flatten)]
     target: Target,
-
-    /// Print JSON for programs
-    #[arg(long)]
-    json: bool,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let (name, address) = arguments.target.one(arguments.node.as_deref()).await?;
     let reply = address.ask(Reload {}).await.map_err(|error| anyhow::anyhow!("{name} {error}"))?;
-    let mut out = anstream::stdout().lock();
-    if arguments.json {
-        writeln!(out, "{:#}", json!(reply))?;
-        return Ok(ExitCode::SUCCESS);
-    }
-    if reply.changes.is_empty() {
-        writeln!(out, "{name} has read its configuration: nothing has changed")?;
-    }
-    for change in reply.changes {
-        writeln!(out, "{}", line(change))?;
-    }
-    for file in reply.files_read {
-        writeln!(out, "{name} has read {file}")?;
-    }
-    Ok(ExitCode::SUCCESS)
+    arguments.target.print(&reply, |reply| {
+        let mut lines = Vec::from_iter(reply.changes.iter().cloned().map(line));
+        if lines.is_empty() {
+            lines.push(format!("{name} has read its configuration: nothing has changed"));
+        }
+        lines.extend(reply.kept.iter().cloned());
+        lines.extend(reply.files_read.iter().map(|file| format!("{name} has read {file}")));
+        lines.join("\n")
+    })
 }
 
 /// Formats a configuration change with the same wording as the node's log.

@@ -64,6 +64,14 @@ pub(crate) struct Arguments {
     /// Stop when standard input is closed: `quartet dev` holds the other end, and may be killed
     #[arg(long, hide = true)]
     until_stdin_closes: bool,
+
+    /// Serve only operators until a byte arrives on standard input: `quartet dev` applies its file first
+    #[arg(long, hide = true, requires = "until_stdin_closes")]
+    hold_clients: bool,
+
+    /// Do not wait for calls from an earlier cluster: `quartet dev` has just made this node's directory
+    #[arg(long, hide = true, requires = "until_stdin_closes")]
+    new_cluster: bool,
 }
 
 /// How long the runtime waits for remaining tasks after the node has stopped. They have nothing left to save.
@@ -110,7 +118,8 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let pid_file = config.node.pid_file.as_deref().map(PidFile::create).transpose()?;
     let runtime = client_runtime().context("the runtime")?;
     let result = runtime.block_on(async {
-        let stop = stop(arguments.until_stdin_closes)?;
+        let (first_byte, closed) = arguments.until_stdin_closes.then(watch_stdin).unzip();
+        let stop = stop(closed)?;
         info!(node = config.node.name, version = env!("CARGO_PKG_VERSION"), "starting");
         reload_on_hangup(Arc::clone(&reload))?;
         #[cfg(target_os = "linux")]
@@ -119,6 +128,15 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
             if let Some(Err(error)) = pid_file.as_ref().map(PidFile::take_over) {
                 warn!("{error:#}");
             }
+            if let Some(first_byte) = first_byte.filter(|_| arguments.hold_clients) {
+                let life = Arc::clone(&handle.life);
+                life.hold_clients();
+                tokio::spawn(async move {
+                    if first_byte.await.is_ok() {
+                        life.release_clients();
+                    }
+                });
+            }
             reload.attach(handle.clone());
             tokio::spawn(Arc::clone(&reload).watch());
             admin::services(handle, reload)
@@ -126,7 +144,9 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         if let Some(preparation) = Preparation::due() {
             preparation.run(&config, &first_state).await?;
         }
-        let (site, mut config) = (&config.node.site, config.for_node());
+        let site = &config.node.site;
+        let mut config = config.for_node();
+        config.replica.is_made_for_new_cluster = arguments.new_cluster;
         config.replica.first_state = Some(first_state);
         server::run(config, services, stop).await.map_err(|error| {
             let next = match &error {
@@ -172,10 +192,9 @@ fn with_holder(error: server::Error) -> anyhow::Error {
 
 /// Returns a future that resolves when the node should stop. A second signal ends the process at once. `quartet drain` does not count as
 /// the first, because an orchestrator may send a signal after it.
-fn stop(until_stdin_closes: bool) -> anyhow::Result<impl Future<Output = ()>> {
+fn stop(closed: Option<oneshot::Receiver<()>>) -> anyhow::Result<impl Future<Output = ()>> {
     let mut interrupt = signal(SignalKind::interrupt()).context("signals")?;
     let mut terminate = signal(SignalKind::terminate()).context("signals")?;
-    let closed = until_stdin_closes.then(stdin_closed);
     let (stop, stopped) = oneshot::channel::<()>();
     tokio::spawn(async move {
         let why = tokio::select! {
@@ -222,13 +241,20 @@ async fn next_signal(interrupt: &mut Signal, terminate: &mut Signal) -> &'static
     }
 }
 
-/// Resolves when standard input is closed. It needs a thread, since reading a pipe blocks; the thread ends with the process.
-fn stdin_closed() -> oneshot::Receiver<()> {
-    let (closed, waiting) = oneshot::channel();
+/// The first receiver gets a value when a byte arrives on standard input, and the second resolves when that is closed. This needs a thread,
+/// since reading a pipe blocks; the thread ends with the process.
+fn watch_stdin() -> (oneshot::Receiver<()>, oneshot::Receiver<()>) {
+    let (arrived, first_byte) = oneshot::channel();
+    let (closed, end) = oneshot::channel();
     std::thread::spawn(move || {
         let mut ignored = [0; 64];
-        while matches!(stdin().lock().read(&mut ignored), Ok(1..)) {}
+        let mut arrived = Some(arrived);
+        while matches!(stdin().lock().read(&mut ignored), Ok(1..)) {
+            if let Some(arrived) = arrived.take() {
+                arrived.send(()).ok();
+            }
+        }
         drop(closed);
     });
-    waiting
+    (first_byte, end)
 }

@@ -1,19 +1,18 @@
 //! `quartet settings`: shows or changes the replicated settings of the whole cluster.
 
-use std::io::Write;
-use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use clap::{Args, Subcommand};
+use quartet_admin::members::Member;
 use quartet_admin::settings::{ChangeSettings, GetSettings, Setting, Settings};
 use quartet_configuration::settings::STRICT;
 use serde_json::{Value, json};
 
 use super::cluster::change::ask_leader;
 use super::plan::PlanFlags;
-use super::style::{BAD, FAINT, PLAIN, STRONG};
+use super::style::{FAINT, PLAIN, STRONG};
 use super::table::{Align, Cell, Table};
 use super::target::Target;
 
@@ -41,7 +40,7 @@ pub(crate) struct Arguments {
     command: Option<SettingsCommand>,
 
     #[command(flatten)]
-    show: ShowArguments,
+    target: Target,
 }
 
 #[derive(Debug, Subcommand)]
@@ -54,7 +53,7 @@ enum SettingsCommand {
         keys: Vec<String>,
 
         #[command(flatten)]
-        show: ShowArguments,
+        target: Target,
     },
     /// Change the named settings, and leave the others unchanged
     ///
@@ -69,18 +68,8 @@ enum SettingsCommand {
         plan: PlanFlags,
 
         #[command(flatten)]
-        show: ShowArguments,
+        target: Target,
     },
-}
-
-#[derive(Args, Debug)]
-struct ShowArguments {
-    #[command(flatten)]
-    target: Target,
-
-    /// Print JSON for programs
-    #[arg(long)]
-    json: bool,
 }
 
 /// Checks only that an argument has the form `KEY=VALUE`. The cluster validates the key and the value.
@@ -93,17 +82,17 @@ fn assignment(text: &str) -> Result<String, String> {
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let command =
-        arguments.command.unwrap_or(SettingsCommand::Show { keys: Vec::new(), show: arguments.show });
-    let (reply, json, text) = match command {
-        SettingsCommand::Set { assignments, plan, show: ShowArguments { target, json } } => {
+        arguments.command.unwrap_or(SettingsCommand::Show { keys: Vec::new(), target: arguments.target });
+    let (reply, target, text) = match command {
+        SettingsCommand::Set { assignments, plan, target } => {
             let reply = plan.show(
                 ask_leader(&target, plan.of(ChangeSettings { assignments, force: plan.force })).await?,
-                json,
+                target.output,
             )?;
             let text = changes(&reply);
-            (reply, json, text)
+            (reply, target, text)
         }
-        SettingsCommand::Show { keys, show: ShowArguments { target, json } } => {
+        SettingsCommand::Show { keys, target } => {
             let member = target.newest().await?;
             let reply = member.address.ask(GetSettings {}).await;
             let mut reply =
@@ -116,27 +105,20 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
             // A narrow terminal may drop these columns, but not if the user asked for specific settings and so wants their descriptions.
             let dispensable: &[&str] = if keys.is_empty() { &["what it is for", "default"] } else { &[] };
             let text = table(&reply).dropping(dispensable).to_string();
-            (reply, json, text)
+            (reply, target, text)
         }
     };
-    let text = if json { format!("{:#}\n", to_json(&reply)) } else { text };
-    write!(anstream::stdout(), "{text}")?;
-    Ok(ExitCode::SUCCESS)
+    target.print(&to_json(&reply), |_| text)
 }
 
-/// `quartet dev --strict` on the cluster of an earlier start, which no longer reads `[settings]`. Says why if the cluster refuses.
-pub(crate) async fn make_local_cluster_strict(dir: PathBuf) {
-    let target = Target::local(dir);
-    while target.serving().await.is_err() {
+/// `quartet dev --strict` on the cluster of an earlier start, which no longer reads `[settings]`.
+pub(crate) async fn make_local_cluster_strict(target: &Target) -> anyhow::Result<()> {
+    while !target.members().await?.iter().any(Member::is_held_by_dev) {
         tokio::time::sleep(UNTIL_IT_SERVES).await;
     }
     let request = ChangeSettings { assignments: vec![format!("{STRICT}=true")], force: false };
-    match ask_leader(&target, request).await {
-        Ok(_) => writeln!(anstream::stdout(), "the cluster is strict").ok(),
-        Err(error) => {
-            writeln!(anstream::stderr(), "{BAD}error:{BAD:#} the cluster is not strict: {error:#}").ok()
-        }
-    };
+    ask_leader(target, request).await.context("the cluster is not strict")?;
+    Ok(target.output.say("the cluster is strict")?)
 }
 
 /// Returns a setting's value without its TOML quotes, or "never" if the setting has no value.

@@ -7,11 +7,11 @@ mod publish;
 pub(super) mod rejoin;
 mod saved_files;
 
-use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Subcommand;
 use quartet_admin::sites::PreferSite;
+use serde_json::json;
 
 use super::cluster::change::ask_leader;
 use super::target::Target;
@@ -43,7 +43,9 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Promote(arguments) => promote::run(&arguments).await?,
         Command::Prefer { name, target } => {
             ask_leader(&target, PreferSite { name: name.clone().unwrap_or_default() }).await?;
-            writeln!(anstream::stdout(), "{} is preferred", name.as_deref().unwrap_or("no site"))?;
+            target.output.print(&json!({ "preferred_site": name }), |_| {
+                format!("{} is preferred", name.as_deref().unwrap_or("no site"))
+            })?;
         }
         Command::Rejoin(arguments) => rejoin::run(&arguments).await?,
         Command::Publish(arguments) => publish::run(&arguments).await?,

@@ -2,18 +2,15 @@
 
 mod purge;
 
-use std::io::Write;
 use std::process::ExitCode;
 
 use anyhow::ensure;
 use clap::{Args, Subcommand};
-use quartet_admin::Operation;
 use quartet_admin::streams::{
     AddStream, ChangeStream, GetStream, ListStreams, RemoveStream, Stream, StreamChange, StreamItems,
     StreamValues,
 };
 use quartet_units::words;
-use serde_json::json;
 
 use super::items::ItemFlags;
 use super::plan::PlanFlags;
@@ -33,7 +30,7 @@ pub(crate) enum Command {
     #[command(verbatim_doc_comment, mut_arg("filter", |filter| filter.required(true)))]
     Add(Values),
     /// List the streams
-    List(Shown),
+    List(Target),
     /// Show a stream: its rules, its positions and its size
     Show(Named),
     /// Change the filters or the limits of a stream; if that deletes messages, you need --force
@@ -58,22 +55,12 @@ pub(crate) enum Command {
     },
 }
 
-/// The cluster that a command queries, and the command's output format.
-#[derive(Args, Debug)]
-pub(crate) struct Shown {
-    #[command(flatten)]
-    pub(super) target: Target,
-    /// Print JSON for programs
-    #[arg(long)]
-    pub(super) json: bool,
-}
-
 #[derive(Args, Debug)]
 pub(crate) struct Named {
     /// Name of the stream or work queue
     pub(super) name: String,
     #[command(flatten)]
-    pub(super) shown: Shown,
+    pub(super) target: Target,
 }
 
 #[derive(Args, Debug)]
@@ -94,34 +81,6 @@ pub(crate) struct Values {
     stream: Named,
 }
 
-impl Shown {
-    pub(super) async fn change<O: Operation>(
-        &self,
-        plan: PlanFlags,
-        request: O,
-    ) -> anyhow::Result<O::Answer> {
-        plan.ask(&self.target, request, self.json).await
-    }
-
-    pub(super) fn print<A: serde::Serialize>(
-        &self,
-        answer: &A,
-        text: impl FnOnce(&A) -> String,
-    ) -> anyhow::Result<ExitCode> {
-        self.write(answer, text).map(|()| ExitCode::SUCCESS)
-    }
-
-    /// Like `print`, for a command that goes on, or that chooses its exit code.
-    pub(super) fn write<A: serde::Serialize>(
-        &self,
-        answer: &A,
-        text: impl FnOnce(&A) -> String,
-    ) -> anyhow::Result<()> {
-        let text = if self.json { format!("{:#}", json!(answer)) } else { text(answer) };
-        Ok(writeln!(anstream::stdout(), "{}", text.trim_end())?)
-    }
-}
-
 impl Values {
     fn parts(self) -> (Named, StreamValues) {
         (self.stream, StreamValues { filters: self.filter, keep: self.keep, maximum: self.maximum })
@@ -131,26 +90,26 @@ impl Values {
 pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
     match command {
         Command::Add(values) => {
-            let (plan, (Named { name, shown }, body)) = (values.plan, values.parts());
-            shown.print(&shown.change(plan, AddStream { name, body }).await?, details)
+            let (plan, (Named { name, target }, body)) = (values.plan, values.parts());
+            target.print(&plan.ask(&target, AddStream { name, body }).await?, details)
         }
         Command::Change { items, values } => {
             let plan = values.plan;
-            let (Named { name, shown }, values) = values.parts();
+            let (Named { name, target }, values) = values.parts();
             let body =
                 StreamChange { values, add: filters(items.added())?, remove: filters(items.removed())? };
-            let changed = shown.change(plan, ChangeStream { name, body }).await?;
-            shown.print(&changed, details)
+            let changed = plan.ask(&target, ChangeStream { name, body }).await?;
+            target.print(&changed, details)
         }
         Command::Purge(arguments) => purge::run(arguments).await,
-        Command::List(shown) => {
-            shown.print(&shown.target.newest().await?.ask(ListStreams {}).await?, |all| list(&all.streams))
+        Command::List(target) => {
+            target.print(&target.newest().await?.ask(ListStreams {}).await?, |all| list(&all.streams))
         }
-        Command::Show(Named { name, shown }) => {
-            shown.print(&shown.target.newest().await?.ask(GetStream { name }).await?, details)
+        Command::Show(Named { name, target }) => {
+            target.print(&target.newest().await?.ask(GetStream { name }).await?, details)
         }
-        Command::Remove { plan, stream: Named { name, shown } } => {
-            shown.print(&shown.change(plan, RemoveStream { name }).await?, |stream| {
+        Command::Remove { plan, stream: Named { name, target } } => {
+            target.print(&plan.ask(&target, RemoveStream { name }).await?, |stream| {
                 format!(
                     "the stream {} is removed, with {}",
                     stream.name,

@@ -1,6 +1,7 @@
 //! The flags that say which cluster a command is for: a directory of `quartet dev`, the configuration of a node, or an address.
 
 use std::path::{Path, PathBuf};
+use std::process::ExitCode;
 
 use anyhow::{Context, anyhow, bail};
 use clap::Args;
@@ -11,8 +12,10 @@ use quartet_configuration::{Config, Overrides};
 use quartet_edge::tls;
 use quartet_operators::admin::address;
 use quartet_replica::shared_key::SharedKey;
+use serde::Serialize;
 
 use super::config_file::{self, INSTALLED};
+use super::output::Output;
 use crate::dev::directory::{self, ClusterDirectory};
 
 /// The cluster that a command is for, and the certificate or key to log in with.
@@ -36,6 +39,9 @@ pub(crate) struct Target {
     /// File with the shared key of nodes that use no TLS [default: that of the node's configuration, or ~/.quartet.key]
     #[arg(long, value_name = "FILE", env = "QUARTET_SHARED_KEY", hide_env_values = true)]
     shared_key: Option<PathBuf>,
+
+    #[command(flatten)]
+    pub(super) output: Output,
 }
 
 #[derive(Args, Clone, Debug, Default)]
@@ -43,8 +49,8 @@ pub(crate) struct Target {
 struct ClusterLocation {
     /// Directory of a local cluster that `quartet dev` made
     ///
-    /// Without --dir, --address and --config, the command tries in this order: the file that QUARTET_CONFIG names, the directory
-    /// ./quartet-dev, and /etc/quartet/quartet.toml
+    /// Without --dir, --address and --config, the command tries in this order: the directory that QUARTET_DEV_DIR names, the file that
+    /// QUARTET_CONFIG names, the directory ./quartet-dev, and /etc/quartet/quartet.toml
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
 
@@ -59,12 +65,26 @@ struct ClusterLocation {
 
 impl Target {
     /// Targets the `quartet dev` cluster in `dir`.
-    pub(super) fn local(dir: PathBuf) -> Self {
-        Self { location: ClusterLocation { dir: Some(dir), ..ClusterLocation::default() }, ..Self::default() }
+    pub(crate) fn local(dir: PathBuf, output: Output) -> Self {
+        Self {
+            location: ClusterLocation { dir: Some(dir), ..ClusterLocation::default() },
+            output,
+            ..Self::default()
+        }
+    }
+
+    /// Prints the answer with which a command succeeds.
+    pub(super) fn print<A: Serialize>(
+        &self,
+        answer: &A,
+        text: impl FnOnce(&A) -> String,
+    ) -> anyhow::Result<ExitCode> {
+        self.output.print(answer, text)?;
+        Ok(ExitCode::SUCCESS)
     }
 
     /// Asks every member of the cluster for its status, and returns the members with their answers.
-    pub(super) async fn members(&self) -> anyhow::Result<Vec<Member>> {
+    pub(crate) async fn members(&self) -> anyhow::Result<Vec<Member>> {
         Ok(members::ask(&self.addresses()?).await)
     }
 
@@ -135,6 +155,7 @@ impl Target {
             }
             (None, Some(file), _) => return Ok(vec![self.configured(file, Overrides::of_process(&[]))?]),
             (None, None, Some(dir)) => configurations(dir)?,
+            (None, None, None) if let Some(dir) = directory::of_environment() => configurations(&dir)?,
             (None, None, None) if self.is_local_by_default() => {
                 configurations(Path::new(directory::DEFAULT))?
             }
@@ -172,6 +193,8 @@ impl Target {
                 .to_owned()
         } else if let Some(dir) = dir {
             format!("start the cluster with quartet dev --dir {}", dir.display())
+        } else if config.is_none() && directory::of_environment().is_some() {
+            format!("this is the cluster that {} names", directory::VARIABLE)
         } else if self.is_local_by_default() {
             let other = match config_file::installed() {
                 Ok(None) => String::new(),

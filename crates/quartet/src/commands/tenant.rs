@@ -9,8 +9,8 @@ use clap::{Args, Subcommand};
 use quartet_admin::Error;
 use quartet_admin::members::Member;
 use quartet_admin::tenants::{
-    AddTenant, ChangeTenant, DisableTenant, EnableTenant, GetTenant, ListTenants, RemoveTenant,
-    RemovedTenant, TenantFields,
+    AddTenant, ChangeTenant, ChangedTenant, DisableTenant, EnableTenant, GetTenant, ListTenants,
+    RemoveTenant, RemovedTenant, TenantFields,
 };
 
 use super::erasure::WaitFlags;
@@ -49,17 +49,11 @@ pub(crate) enum Command {
         fullest: bool,
         #[command(flatten)]
         target: Target,
-        /// Print JSON for programs, one object for each page
-        #[arg(long)]
-        json: bool,
     },
     /// Show a tenant's use of each quota
     Show {
         #[command(flatten)]
         tenant: OneTenant,
-        /// Print JSON for programs
-        #[arg(long)]
-        json: bool,
     },
     /// Change a tenant's quotas or its note; `unlimited` lifts a quota
     Change {
@@ -165,61 +159,54 @@ impl TenantFlags {
 }
 
 pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
-    let (changed, what) = match command {
+    match command {
         Command::Add { flags, plan, tenant: OneTenant { name, target } } => {
             let request = AddTenant { body: flags.fields(name) };
-            (plan.ask_beside(&target, request, false, |added| &added.warnings).await?, "added")
+            print(&target, &plan.ask_beside(&target, request, |added| &added.warnings).await?, "added")
         }
-        Command::Change { flags, plan, tenant: OneTenant { name, target } } => (
-            plan.ask(&target, ChangeTenant { body: flags.fields(name.clone()), name }, false).await?,
-            "changed",
-        ),
-        Command::Disable { plan, tenant: OneTenant { name, target } } => (
-            plan.ask(&target, DisableTenant { name }, false).await?,
+        Command::Change { flags, plan, tenant: OneTenant { name, target } } => {
+            let request = ChangeTenant { body: flags.fields(name.clone()), name };
+            print(&target, &plan.ask(&target, request).await?, "changed")
+        }
+        Command::Disable { plan, tenant: OneTenant { name, target } } => print(
+            &target,
+            &plan.ask(&target, DisableTenant { name }).await?,
             "disabled, and its connections are closed",
         ),
         Command::Enable { plan, tenant: OneTenant { name, target } } => {
-            (plan.ask(&target, EnableTenant { name }, false).await?, "enabled")
+            print(&target, &plan.ask(&target, EnableTenant { name }).await?, "enabled")
         }
-        Command::List { search, fullest, target, json } => {
+        Command::List { search, fullest, target } => {
             let member = target.newest().await?;
             let page = async |from| {
                 member.ask(ListTenants { search: search.clone(), from, limit: 0, fullest }).await
             };
-            return pages::print(page, json, describe::table).await.map(|()| ExitCode::SUCCESS);
+            pages::print(page, target.output, describe::table).await?;
+            Ok(ExitCode::SUCCESS)
         }
-        Command::Show { tenant: OneTenant { name, target }, json } => {
-            let tenant = target.ask(GetTenant { name }).await?;
-            return print(&if json {
-                format!("{:#}", serde_json::json!(tenant))
-            } else {
-                describe::tenant(&tenant)
-            });
+        Command::Show { tenant: OneTenant { name, target } } => {
+            target.print(&target.ask(GetTenant { name }).await?, describe::tenant)
         }
         Command::Remove { wait, plan, tenant: OneTenant { name, target } } => {
             let removed = remove(&target, &name, plan).await?;
-            writeln!(anstream::stdout(), "{}", describe::removal(&name, &removed).trim_end())?;
-            if !removed.erases {
-                anyhow::ensure!(
-                    !wait.wait,
+            target.output.print(&removed, |removed| describe::removal(&name, removed))?;
+            if removed.erases {
+                target.output.say(wait.follow(&target).await?)?;
+            } else if wait.wait {
+                anyhow::bail!(
                     "nothing is erased from the disks; run quartet cluster erase --wait after the upgrade"
                 );
-                return Ok(ExitCode::SUCCESS);
             }
-            return print(wait.follow(&target).await?);
+            Ok(ExitCode::SUCCESS)
         }
-    };
-    for warning in &changed.warnings {
-        writeln!(anstream::stderr(), "warning: {}", escaped(warning))?;
     }
-    print(&format!("the tenant {} is {what}", changed.tenant.name))
 }
 
 /// Removes a tenant and waits for the result. If the asked node fails before it answers, a removal that has begun still continues.
 async fn remove(target: &Target, name: &str, plan: PlanFlags) -> anyhow::Result<RemovedTenant> {
     let member = target.serving().await?;
     match member.address.ask(plan.of(RemoveTenant { name: name.to_owned(), force: plan.force })).await {
-        Ok(removed) => plan.show(removed, false),
+        Ok(removed) => plan.show(removed, target.output),
         Err(Error::Absent(why)) => anyhow::bail!(why),
         Err(error @ (Error::Silent(..) | Error::Foreign(..) | Error::Unfinished(_))) => anyhow::bail!(
             "{} {error}; a removal that has begun goes on, so see quartet tenant show {name}",
@@ -234,7 +221,9 @@ pub(super) async fn has_tenants(member: &Member) -> anyhow::Result<bool> {
     Ok(member.ask(ListTenants { limit: 1, ..ListTenants::default() }).await?.total > 0)
 }
 
-fn print(text: &str) -> anyhow::Result<ExitCode> {
-    writeln!(anstream::stdout(), "{}", text.trim_end())?;
-    Ok(ExitCode::SUCCESS)
+fn print(target: &Target, changed: &ChangedTenant, state: &str) -> anyhow::Result<ExitCode> {
+    for warning in &changed.warnings {
+        writeln!(anstream::stderr(), "warning: {}", escaped(warning))?;
+    }
+    target.print(changed, |changed| format!("the tenant {} is {state}", changed.tenant.name))
 }

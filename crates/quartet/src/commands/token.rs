@@ -53,10 +53,6 @@ pub(crate) enum Command {
     List {
         #[command(flatten)]
         target: Target,
-
-        /// Print JSON for programs
-        #[arg(long)]
-        json: bool,
     },
     /// Remove a token; whoever has signed in with it is signed out
     Remove {
@@ -80,7 +76,6 @@ pub(crate) enum Role {
 }
 
 pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
-    let mut out = anstream::stdout();
     match command {
         Command::Add { name, role, until, groups, tenant, prefix, target } => {
             let is_scoped = !groups.is_empty() || tenant.is_some();
@@ -111,14 +106,16 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
                 "This is the token of {}; it is not shown again:",
                 escaped_name(&added.token.name)
             )?;
-            writeln!(out, "{}", added.secret)?;
+            target.output.print(&added, |added| added.secret.clone())?;
         }
-        Command::List { target, json } => {
-            pages::print(async |_| target.ask(ListTokens {}).await, json, table).await?
+        Command::List { target } => {
+            pages::print(async |_| target.ask(ListTokens {}).await, target.output, table).await?
         }
         Command::Remove { name, target } => {
             let token = target.ask(RemoveToken { name }).await?;
-            writeln!(out, "the token of {} is removed on all nodes", escaped_name(&token.name))?;
+            target.output.print(&token, |token| {
+                format!("the token of {} is removed on all nodes", escaped_name(&token.name))
+            })?;
         }
     }
     Ok(ExitCode::SUCCESS)

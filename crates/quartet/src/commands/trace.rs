@@ -7,6 +7,7 @@ use anyhow::bail;
 use clap::Args;
 use futures::StreamExt;
 use futures::stream::select_all;
+use quartet_admin::exchanges::TraceLine;
 use quartet_admin::sessions::TraceHere;
 use quartet_units::words;
 use quartet_units::{Span, parse_span};
@@ -27,7 +28,7 @@ use super::target::Target;
 ///   quartet trace alice
 ///   quartet trace alice --for 1min --address 10.0.0.1:2884
 #[derive(Args, Debug)]
-#[command(verbatim_doc_comment)]
+#[command(verbatim_doc_comment, mut_arg("json", |flag| flag.help("Print only JSON on standard output, one object for each line")))]
 pub(crate) struct Arguments {
     /// Client id; the client need not be connected yet
     #[arg(value_name = "CLIENT_ID")]
@@ -60,12 +61,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         while let Some((node, line)) = lines.next().await {
             // A node's trace stream fails when that node stops. Keep reading the streams of the other nodes.
             let Ok(line) = line else { continue };
-            let mut out = anstream::stdout().lock();
-            if line.left_out > 0 {
-                writeln!(out, "{FAINT}{} left out{FAINT:#}", words::count(line.left_out, "line"))?;
-            }
-            writeln!(out, "{FAINT}{} {node}{FAINT:#}  {}", time_of_day(line.at), line.text)?;
-            out.flush()?;
+            arguments.target.output.print_line(&TraceLine { node, packet: line }, in_words)?;
         }
         anyhow::Ok(())
     };
@@ -74,4 +70,12 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         None => print.await?,
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn in_words(TraceLine { node, packet }: &TraceLine) -> String {
+    let line = format!("{FAINT}{} {node}{FAINT:#}  {}", time_of_day(packet.at), packet.text);
+    if packet.left_out == 0 {
+        return line;
+    }
+    format!("{FAINT}{} left out{FAINT:#}\n{line}", words::count(packet.left_out, "line"))
 }

@@ -1,11 +1,10 @@
 //! `quartet why`: explains why a client is not connected, or does not get a message.
 
-use std::io::Write;
+use std::fmt::Write;
 use std::process::ExitCode;
 
 use clap::Args;
 use quartet_admin::why::{ExplainClient, Finding, FindingLevel};
-use serde_json::json;
 
 use super::style::{BAD, GOOD, WARNING};
 use super::table::escaped;
@@ -42,30 +41,22 @@ pub(crate) struct Arguments {
     user: bool,
     #[command(flatten)]
     target: Target,
-
-    /// Print JSON for programs
-    #[arg(long)]
-    json: bool,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
-    let Arguments { client_id, topic, user, target, json } = arguments;
+    let Arguments { client_id, topic, user, target } = arguments;
     let answer =
         target.ask(ExplainClient { client_id, is_user: user, topic: topic.unwrap_or_default() }).await?;
-    let mut out = anstream::stdout().lock();
-    if json {
-        writeln!(out, "{:#}", json!(answer))?;
-        return Ok(ExitCode::SUCCESS);
-    }
+    let mut out = String::new();
     let width = terminal::width().map_or(usize::MAX, |width| width.saturating_sub(INDENT).max(INDENT));
-    for Finding { level, text } in answer.findings {
+    for Finding { level, text } in &answer.findings {
         let (style, word) = match level {
             FindingLevel::Fine => (GOOD, "fine"),
             FindingLevel::Note => (WARNING, "note"),
             FindingLevel::Problem => (BAD, "problem"),
         };
-        let lines = terminal::wrap(&escaped(&text), width).join(&format!("\n{:INDENT$}", ""));
+        let lines = terminal::wrap(&escaped(text), width).join(&format!("\n{:INDENT$}", ""));
         writeln!(out, "{style}{word:INDENT$}{style:#}{lines}")?;
     }
-    Ok(ExitCode::SUCCESS)
+    target.print(&answer, |_| out)
 }

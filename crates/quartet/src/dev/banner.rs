@@ -1,38 +1,24 @@
 //! The text that `quartet dev` prints first, with commands to copy into another terminal.
 
 use std::fmt::Write as _;
-use std::io::Write as _;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
 use quartet_units::words;
 
+use super::node::DevNode;
 use super::plan::ClusterPlan;
-use super::supervisor::DevNode;
 use crate::commands::calendar;
 use crate::commands::shell::quoted;
 use crate::commands::style::{FAINT, STRONG, WARNING};
-
-pub(crate) fn print(
-    plan: ClusterPlan,
-    dir: &Path,
-    respawn_after: Option<Duration>,
-    balanced_console: Option<SocketAddr>,
-    nodes: &[DevNode],
-) -> anyhow::Result<()> {
-    let mut out = anstream::stdout().lock();
-    out.write_all(text(plan, dir, respawn_after, balanced_console, nodes)?.as_bytes())?;
-    out.flush()?;
-    Ok(())
-}
 
 /// The name by which this program was called, so that copied commands find it.
 pub(crate) fn program() -> String {
     std::env::args().next().filter(|name| !name.is_empty()).unwrap_or_else(|| "quartet".to_owned())
 }
 
-fn text(
+pub(crate) fn text(
     plan: ClusterPlan,
     dir: &Path,
     respawn_after: Option<Duration>,
@@ -92,7 +78,7 @@ fn text(
              a lower --port.{WARNING:#}"
         )?;
     }
-    writeln!(
+    write!(
         text,
         "  {WARNING}Clients need no password, and nothing is encrypted{WARNING:#}: this is for trying things out, on this\n  \
          machine only. For more: anonymous = \"deny\" under [[listener]], and `quartet passwd`.\n"
@@ -103,11 +89,10 @@ fn text(
 /// Returns the console's URL, through the balancer if there is one. The URL includes the login token that `quartet dev` generated, but
 /// never any other token.
 fn console(node: &DevNode, balanced: Option<SocketAddr>) -> Option<String> {
-    let tokens = std::fs::read_to_string(node.tokens.as_ref()?).unwrap_or_default();
-    let token = tokens.lines().find_map(|line| line.strip_prefix("dev ")?.split_whitespace().next());
+    node.tokens.as_ref()?;
     Some(format!(
         "http://{}/console/{}",
         balanced.unwrap_or(node.http?),
-        token.map(|token| format!("#token={token}")).unwrap_or_default()
+        node.token().map(|token| format!("#token={token}")).unwrap_or_default()
     ))
 }

@@ -23,11 +23,18 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 
-use super::plan::ClusterPlan;
+use super::plan::{ClusterPlan, NodePorts};
 use crate::new_file::{self, PRIVATE};
 
 /// The default directory of a local cluster. It is in the working directory, so that it is easy to find and remove.
 pub(crate) const DEFAULT: &str = "quartet-dev";
+
+/// The variable that names the directory for other commands. `quartet dev --temporary` sets it for its COMMAND.
+pub(crate) const VARIABLE: &str = "QUARTET_DEV_DIR";
+
+pub(crate) fn of_environment() -> Option<PathBuf> {
+    std::env::var_os(VARIABLE).filter(|dir| !dir.is_empty()).map(PathBuf::from)
+}
 
 /// Size in bytes above which a node's log file is renamed to `log.old` at the next start.
 const LONGEST_LOG: u64 = 64 << 20;
@@ -45,6 +52,10 @@ impl ClusterDirectory {
     /// The directory at this path. It need not exist yet.
     pub(crate) fn new(root: impl Into<PathBuf>) -> Self {
         Self { root: root.into() }
+    }
+
+    pub(crate) fn root(&self) -> &Path {
+        &self.root
     }
 
     pub(crate) fn node(&self, number: u16) -> PathBuf {
@@ -137,15 +148,25 @@ impl ClusterDirectory {
             &format!("{about}\nnodes = {nodes}\nport = {port}\n{sites}"),
             SHARED,
         )?;
+        self.prepare_nodes(&plan.node_ports(), plan.sites, is_strict)
+    }
+
+    /// Creates the missing files of nodes with these ports.
+    pub(crate) fn prepare_nodes(
+        &self,
+        nodes: &[NodePorts],
+        sites: Option<SiteLayout>,
+        is_strict: bool,
+    ) -> anyhow::Result<()> {
         write_if_missing(
             &self.root.join("tokens"),
             &format!("dev {:032x}\n", rand::random::<u128>()),
             PRIVATE,
         )?;
-        for number in 1..=nodes {
+        for number in (1..).take(nodes.len()) {
             let directory = self.node(number);
             fs::create_dir_all(&directory).with_context(|| directory.display().to_string())?;
-            let text = configuration(plan, number)? + if is_strict { STRICT_SECTION } else { "" };
+            let text = configuration(nodes, sites, number)? + if is_strict { STRICT_SECTION } else { "" };
             write_if_missing(&self.configuration(number), &text, SHARED)?;
             rename_long_log(&self.log(number))?;
         }
@@ -154,14 +175,18 @@ impl ClusterDirectory {
 
     /// Gives all nodes one shared key. That is the account's, which commands with `--address` find too. An account without a home directory
     /// gets one beside each configuration.
-    pub(crate) fn share_key(&self, plan: ClusterPlan) -> anyhow::Result<()> {
-        let file = |number| self.node(number).join(BESIDE_CONFIGURATION);
-        if !file(1).exists() && make_key_of_account().is_some() {
+    pub(crate) fn share_key(&self, nodes: u16) -> anyhow::Result<()> {
+        if !self.node(1).join(BESIDE_CONFIGURATION).exists() && make_key_of_account().is_some() {
             return Ok(());
         }
+        self.share_own_key(nodes)
+    }
+
+    /// Gives all nodes one shared key, beside each configuration.
+    pub(crate) fn share_own_key(&self, nodes: u16) -> anyhow::Result<()> {
         let mut key = SharedKey::random();
-        for number in 1..=plan.nodes {
-            key = key.store_unless_present(&file(number))?;
+        for number in 1..=nodes {
+            key = key.store_unless_present(&self.node(number).join(BESIDE_CONFIGURATION))?;
         }
         Ok(())
     }
@@ -205,7 +230,8 @@ fn rename_long_log(log: &Path) -> anyhow::Result<()> {
 }
 
 /// The configuration of node `number`. Paths are relative to the file, so that the directory can be moved.
-fn configuration(plan: ClusterPlan, number: u16) -> anyhow::Result<String> {
+fn configuration(nodes: &[NodePorts], sites: Option<SiteLayout>, number: u16) -> anyhow::Result<String> {
+    let own = nodes[usize::from(number) - 1];
     let listeners = format!(
         "\n\
          # Where MQTT clients connect. They need no password.\n\
@@ -218,8 +244,7 @@ fn configuration(plan: ClusterPlan, number: u16) -> anyhow::Result<String> {
          address = \"{}\"\n\
          protocol = \"websocket\"\n\
          anonymous = \"allow\"\n",
-        plan.listener(number),
-        plan.websocket(number)
+        own.mqtt, own.websocket
     );
     let mut text = String::new();
     writeln!(
@@ -248,13 +273,13 @@ fn configuration(plan: ClusterPlan, number: u16) -> anyhow::Result<String> {
          [cluster]\n\
          address = \"{}\"\n\
          seeds = [",
-        plan.nodes,
-        SiteLayout::configuration(plan.sites, number.into(), plan.nodes.into(), &listeners),
-        plan.http(number),
-        plan.cluster(number),
+        nodes.len(),
+        SiteLayout::configuration(sites, number.into(), nodes.len(), &listeners),
+        own.http,
+        own.cluster,
     )?;
-    for seed in 1..=plan.nodes {
-        writeln!(text, "  \"node-{seed}={}\",", plan.cluster(seed))?;
+    for (seed, ports) in (1..).zip(nodes) {
+        writeln!(text, "  \"node-{seed}={}\",", ports.cluster)?;
     }
     writeln!(text, "]")?;
     Ok(text)

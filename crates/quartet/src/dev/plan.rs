@@ -40,6 +40,15 @@ pub(crate) struct ClusterPlan {
     pub(crate) sites: Option<SiteLayout>,
 }
 
+/// The addresses of one node.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct NodePorts {
+    pub(crate) mqtt: SocketAddr,
+    pub(crate) websocket: SocketAddr,
+    pub(crate) cluster: SocketAddr,
+    pub(crate) http: SocketAddr,
+}
+
 impl ClusterPlan {
     /// Chooses the size and port. An existing cluster keeps its plan (`before`), and conflicting flags are an error. A new cluster uses the
     /// flags, or else the defaults.
@@ -73,7 +82,12 @@ impl ClusterPlan {
             bail!("--nodes {}: a local cluster has 1 to {MAXIMUM_NODES} nodes", plan.nodes);
         }
         let highest = u16::MAX - HTTP_OFFSET - plan.nodes;
-        if plan.port == 0 || plan.port > highest {
+        if plan.port == 0 {
+            bail!(
+                "--port 0: a cluster that is kept needs fixed ports; for free ones, use --temporary without --port"
+            );
+        }
+        if plan.port > highest {
             bail!(
                 "--port {}: the nodes use the ports up to PORT+{}, so PORT is 1 to {highest}",
                 plan.port,
@@ -131,6 +145,16 @@ impl ClusterPlan {
         (self.http(self.nodes).port() >= first).then_some(first)
     }
 
+    pub(crate) fn node_ports(self) -> Vec<NodePorts> {
+        let of_node = |number| NodePorts {
+            mqtt: self.listener(number),
+            websocket: self.websocket(number),
+            cluster: self.cluster(number),
+            http: self.http(number),
+        };
+        (1..=self.nodes).map(of_node).collect()
+    }
+
     pub(crate) fn balancer(self) -> SocketAddr {
         loopback(self.port)
     }
@@ -161,7 +185,7 @@ impl ClusterPlan {
     }
 }
 
-fn loopback(port: u16) -> SocketAddr {
+pub(crate) fn loopback(port: u16) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, port))
 }
 

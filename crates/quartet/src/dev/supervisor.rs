@@ -1,142 +1,65 @@
 //! Starts the nodes, watches them, reports changes, and stops them.
 
-use std::io::Write as _;
-use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, anyhow};
 use futures::future::{join_all, select_all};
 use nix::sys::signal::Signal;
+use nix::unistd::{Pid, getppid};
 use quartet_admin::members::{Health, Member};
-use quartet_admin::nodes::{GetNode, Node, Role};
+use quartet_admin::nodes::{GetNode, HELD_BY_DEV, Node, Role};
 use quartet_admin::{Address, Error};
-use quartet_chaos::cluster::{STOP_TIMEOUT, ServerProcess, describe_exit, send_signal};
-use quartet_configuration::Config;
-use quartet_operators::admin::address;
-use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+use quartet_chaos::cluster::{STOP_TIMEOUT, send_signal};
+use tokio::signal::unix::{self, SignalKind};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
 
-use super::directory::ClusterDirectory;
+use super::janitor::Janitor;
+use super::node::{ANSWER, DevNode, FirstStart};
 use super::view::{ClusterView, NodeView};
 use crate::balancer::{Balancer, BalancerCounts};
+use crate::commands::output::Output;
 
 /// Pause between two checks of the nodes.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Timeout for a node's answer to a status check. The balancer tries unresponsive nodes last.
-const ANSWER: Duration = Duration::from_secs(1);
+/// The pause while the caller waits for the cluster, which is usually ready within `PROMPT_TIME`.
+const PROMPT_INTERVAL: Duration = Duration::from_millis(10);
+const PROMPT_TIME: Duration = Duration::from_secs(3);
 
-#[derive(Debug)]
-pub(crate) struct DevNode {
-    /// The node's number, from 1.
-    pub(crate) number: u16,
-    pub(crate) name: String,
-    pub(crate) site: String,
-    pub(crate) is_witness: bool,
-    /// The node's MQTT address.
-    pub(crate) listener: SocketAddr,
-    /// The node's address for MQTT over WebSocket, if it has one.
-    pub(crate) websocket: Option<SocketAddr>,
-    /// The node's gRPC address.
-    pub(crate) cluster: SocketAddr,
-    /// The node's address for probes and metrics, if it has one.
-    pub(crate) http: Option<SocketAddr>,
-    /// The file with the node's API tokens, if the node serves the web console.
-    pub(crate) tokens: Option<PathBuf>,
-    /// The gRPC address, with the certificate to log in with.
-    admin_address: Address,
-    configuration: PathBuf,
-    log: PathBuf,
-    directory: ClusterDirectory,
-    child: Option<ServerProcess>,
-    /// When the node's process exited; `None` until it has, and after the supervisor restarts it.
-    down_since: Option<Instant>,
-    /// Whether the node has answered since its start.
-    answered: bool,
-    view: NodeView,
+/// A temporary cluster fails if no node serves operators within this time, or if not all serve clients within this time after that.
+const LONGEST_START: Duration = Duration::from_secs(60);
+
+/// Why the cluster has to end.
+pub(crate) enum End {
+    Signal(Signal),
+    /// The process that has started a temporary cluster has ended.
+    CallerGone,
+    Failed(anyhow::Error),
 }
 
-impl DevNode {
-    /// A node that is not started yet.
-    pub(crate) fn new(number: u16, directory: &ClusterDirectory, config: &Config) -> anyhow::Result<Self> {
-        let unusable = SocketAddr::from(([127, 0, 0, 1], 0));
-        let mut plain = config.listeners.iter().filter(|listener| listener.websocket.is_none());
-        let mut framed = config.listeners.iter().filter(|listener| listener.websocket.is_some());
-        Ok(Self {
-            number,
-            name: config.node.name.clone(),
-            site: config.node.site.clone(),
-            is_witness: config.listeners.is_empty(),
-            listener: plain.next().map_or(unusable, |listener| listener.address),
-            websocket: framed.next().map(|listener| listener.address),
-            cluster: config.cluster.address,
-            http: config.http.address,
-            tokens: config.http.tokens.clone(),
-            admin_address: address::of(config)?,
-            configuration: directory.configuration(number),
-            log: directory.log(number),
-            directory: directory.clone(),
-            child: None,
-            down_since: None,
-            answered: false,
-            view: NodeView::Starting,
-        })
+impl From<anyhow::Error> for End {
+    fn from(error: anyhow::Error) -> Self {
+        Self::Failed(error)
+    }
+}
+
+/// The signals that end the command.
+struct Signals([(Signal, unix::Signal); 3]);
+
+impl Signals {
+    fn listen() -> std::io::Result<Self> {
+        let listen =
+            |signal: Signal| unix::signal(SignalKind::from_raw(signal as i32)).map(|stream| (signal, stream));
+        Ok(Self([listen(Signal::SIGINT)?, listen(Signal::SIGTERM)?, listen(Signal::SIGHUP)?]))
     }
 
-    fn start(&mut self) -> anyhow::Result<()> {
-        let command =
-            tokio::process::Command::new(std::env::current_exe().context("the path of this program")?);
-        self.child = Some(ServerProcess::start(self.number.into(), command, &self.configuration, &self.log)?);
-        self.down_since = None;
-        self.answered = false;
-        self.view = NodeView::Starting;
-        Ok(())
-    }
-
-    /// Waits until the node's process exits, and records the exit status. Never returns if the node has no child process.
-    async fn exit(&mut self) {
-        let Some(child) = &mut self.child else { return std::future::pending().await };
-        let status = child.exit().await;
-        self.child = None;
-        self.down_since = Some(Instant::now());
-        let has_failed = status.as_ref().is_ok_and(|status| status.code().is_some_and(|code| code != 0));
-        let mut how = status.map_or_else(|error| error.to_string(), describe_exit);
-        if has_failed && let Some(line) = self.directory.last_log_line(self.number) {
-            how = format!("{how} ({line}); its log is {}", self.log.display());
-        }
-        self.view = NodeView::Down { how };
-    }
-
-    /// Updates the node's state from the result of a status check.
-    fn handle_answer(&mut self, answer: &Result<Node, Error>) {
-        match answer {
-            Ok(status) => {
-                self.answered = true;
-                let ours = self.child.as_ref().is_some_and(|child| child.pid() == status.process_id);
-                self.view = match status.serving {
-                    true => NodeView::Serving { by_hand: (!ours).then_some(status.process_id) },
-                    false => NodeView::Unready { why: status.not_serving_reason.clone() },
-                };
-            }
-            Err(_) if self.child.is_some() => {
-                self.view = if self.answered { NodeView::Silent } else { NodeView::Starting };
-            }
-            Err(_) => {
-                if !matches!(self.view, NodeView::Down { .. }) {
-                    self.view = NodeView::Down { how: "the process started by hand is gone".to_owned() };
-                    self.down_since = Some(Instant::now());
-                }
-            }
-        }
-    }
-
-    fn due(&self, respawn_after: Option<Duration>) -> bool {
-        let down = matches!(self.view, NodeView::Down { .. });
-        down && respawn_after
-            .is_some_and(|after| self.down_since.is_some_and(|since| since.elapsed() >= after))
+    async fn next(&mut self) -> Signal {
+        let (_, place, _) = select_all(self.0.iter_mut().map(|(_, stream)| Box::pin(stream.recv()))).await;
+        self.0[place].0
     }
 }
 
@@ -146,68 +69,138 @@ pub(crate) struct Supervisor {
     /// One balancer for MQTT, and one for MQTT over WebSocket.
     balancers: Vec<Arc<Balancer>>,
     respawn_after: Option<Duration>,
+    holds_clients: bool,
+    output: Output,
+    /// Only a temporary cluster has one. Such a cluster also ends with its caller, and if it does not start.
+    janitor: Option<Janitor>,
+    /// The parent process, while the cluster ends with it.
+    caller: Option<Pid>,
+    signals: Signals,
     scene: ClusterView,
+    /// Whether all nodes have served once.
+    is_ready: watch::Sender<bool>,
     started: Instant,
+    /// When the last step of the start began.
+    waits_since: Instant,
 }
 
 /// The results of one round of status checks, in node order.
 type Answers = Vec<Result<Node, Error>>;
 
 impl Supervisor {
-    pub(crate) fn new(
+    pub(crate) fn start(
         nodes: Vec<DevNode>,
         balancers: Vec<Arc<Balancer>>,
         respawn_after: Option<Duration>,
+        first: FirstStart,
+        output: Output,
+        janitor: Option<Janitor>,
     ) -> anyhow::Result<Self> {
-        let mut nodes = nodes;
-        for node in &mut nodes {
-            node.start()?;
+        let mut supervisor = Self {
+            nodes,
+            balancers,
+            respawn_after,
+            holds_clients: first.holds_clients,
+            output,
+            caller: janitor.is_some().then(getppid),
+            janitor,
+            signals: Signals::listen().context("signals")?,
+            scene: ClusterView::default(),
+            is_ready: watch::Sender::new(false),
+            started: Instant::now(),
+            waits_since: Instant::now(),
+        };
+        for place in 0..supervisor.nodes.len() {
+            supervisor.nodes[place].start(first)?;
+            supervisor.note_processes();
         }
-        Ok(Self { nodes, balancers, respawn_after, scene: ClusterView::default(), started: Instant::now() })
+        Ok(supervisor)
     }
 
-    /// Watches the nodes until a signal arrives, then stops them.
-    pub(crate) async fn run(mut self) -> anyhow::Result<()> {
-        let mut interrupt = signal(SignalKind::interrupt()).context("signals")?;
-        let mut terminate = signal(SignalKind::terminate()).context("signals")?;
-        let mut hang_up = signal(SignalKind::hangup()).context("signals")?;
+    pub(crate) fn nodes(&self) -> &[DevNode] {
+        &self.nodes
+    }
+
+    /// Watches the nodes until `work` is done.
+    pub(crate) async fn watch_until<T>(&mut self, work: impl Future<Output = T>) -> Result<T, End> {
         let addresses = Vec::from_iter(self.nodes.iter().map(|node| node.admin_address.clone()));
-        let mut ticks = interval(CHECK_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut work = pin!(work);
         loop {
+            let is_awaited = !*self.is_ready.borrow() && self.waits_since.elapsed() < PROMPT_TIME;
+            let pause = if is_awaited { PROMPT_INTERVAL } else { CHECK_INTERVAL };
             tokio::select! {
-                _ = interrupt.recv() => break,
-                _ = terminate.recv() => break,
-                _ = hang_up.recv() => break,
-                () = self.next_exit() => {}
-                answers = async { ticks.tick().await; ask_all(&addresses).await } => self.handle_answers(&answers)?,
+                biased;
+                signal = self.signals.next() => return Err(End::Signal(signal)),
+                done = &mut work => return Ok(done),
+                place = next_exit(&mut self.nodes) => self.handle_exit(place),
+                answers = async { sleep(pause).await; ask_all(&addresses).await } => self.handle_answers(&answers)?,
+            }
+            if self.caller.take_if(|caller| *caller != getppid()).is_some() {
+                return Err(End::CallerGone);
+            }
+            if self.janitor.is_some() && !*self.is_ready.borrow() {
+                self.check_start()?;
             }
         }
-        tokio::select! {
-            done = self.stop() => return done,
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-        }
-        for child in self.nodes.iter().filter_map(|node| node.child.as_ref()) {
-            send_signal(child.pid(), Signal::SIGKILL);
-        }
-        self.print("killed; nothing that was acknowledged is lost")
     }
 
-    /// Waits until a process exits, and takes its node out of the balancers.
-    async fn next_exit(&mut self) {
-        let ((), index, _) = select_all(self.nodes.iter_mut().map(|node| Box::pin(node.exit()))).await;
-        self.balancers.iter().for_each(|balancer| balancer.set_serving(index, false));
+    /// Fails if a node has ended before the cluster was ready, or if the start takes too long.
+    fn check_start(&self) -> anyhow::Result<()> {
+        for node in &self.nodes {
+            let why = match &node.view {
+                NodeView::Down { how } => how.split("; its log is").next().unwrap_or(how),
+                NodeView::Serving { .. } => continue,
+                NodeView::Unready { why } if why == HELD_BY_DEV => continue,
+                _ if self.waits_since.elapsed() < LONGEST_START => continue,
+                NodeView::Unready { why } => why,
+                NodeView::Starting | NodeView::Silent => "it does not answer",
+            };
+            return Err(anyhow!("the cluster has not started, because of {}: {why}", node.name));
+        }
+        Ok(())
+    }
+
+    /// Lets clients in if the nodes hold them back, and waits until all nodes serve.
+    pub(crate) async fn open_for_clients(&mut self) -> Result<(), End> {
+        if std::mem::take(&mut self.holds_clients) {
+            for child in self.nodes.iter_mut().filter_map(|node| node.child.as_mut()) {
+                child.release_clients().await;
+            }
+        }
+        self.waits_since = Instant::now();
+        let mut is_ready = self.is_ready.subscribe();
+        self.watch_until(is_ready.wait_for(|is_ready| *is_ready)).await.map(drop)
+    }
+
+    /// Tells the janitor of a further process to end, or that it has ended.
+    pub(crate) fn note_command(&mut self, pid: Option<u32>) {
+        if let Some(janitor) = &mut self.janitor {
+            janitor.note_command(pid);
+        }
+    }
+
+    fn note_processes(&mut self) {
+        if let Some(janitor) = &mut self.janitor {
+            janitor.note_nodes(self.nodes.iter().filter_map(DevNode::pid).collect());
+        }
+    }
+
+    /// Takes a node whose process has ended out of the balancers.
+    fn handle_exit(&mut self, place: usize) {
+        self.balancers.iter().for_each(|balancer| balancer.set_serving(place, false));
+        self.note_processes();
     }
 
     fn handle_answers(&mut self, answers: &Answers) -> anyhow::Result<()> {
+        let mut has_respawned = false;
         let mut members = Vec::new();
         for (index, (node, answer)) in self.nodes.iter_mut().zip(answers).enumerate() {
             node.handle_answer(answer);
             let serving = matches!(node.view, NodeView::Serving { .. });
             self.balancers.iter().for_each(|balancer| balancer.set_serving(index, serving));
             if node.due(self.respawn_after) {
-                node.start()?;
+                node.start(FirstStart { is_new: false, holds_clients: self.holds_clients })?;
+                has_respawned = true;
             }
             members.push(Member {
                 name: node.name.clone(),
@@ -216,14 +209,23 @@ impl Supervisor {
                 status: answer.clone(),
             });
         }
+        if has_respawned {
+            self.note_processes();
+        }
         quartet_admin::members::reconcile(&mut members);
         let scene = ClusterView {
             nodes: self.nodes.iter().map(|node| (node.name.clone(), node.view.clone())).collect(),
             leader: leader(answers),
             health: self.health(&members),
         };
-        for line in scene.changes(&self.scene) {
-            self.print(&line)?;
+        // A test's output needs no word of an ordinary start.
+        if self.janitor.is_none() || *self.is_ready.borrow() {
+            for line in scene.changes(&self.scene) {
+                self.print(&line)?;
+            }
+        }
+        if !scene.health.is_empty() {
+            self.is_ready.send_replace(true);
         }
         self.scene = scene;
         Ok(())
@@ -241,24 +243,31 @@ impl Supervisor {
     }
 
     fn print(&self, line: &str) -> anyhow::Result<()> {
-        let mut out = anstream::stdout().lock();
         let seconds = self.started.elapsed().as_secs_f32();
-        match writeln!(out, "{seconds:8.1} s  {line}").and_then(|()| out.flush()) {
+        match self.output.say(&format!("{seconds:8.1} s  {line}")) {
             // Ignore a closed pipe: the nodes must stay supervised even if nobody reads the output.
             Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => Ok(()),
             other => other.map_err(Into::into),
         }
     }
 
-    /// Stops all nodes, including those started by hand: with SIGTERM, and with SIGKILL after `STOP_TIMEOUT`.
-    async fn stop(&mut self) -> anyhow::Result<()> {
-        let processes = join_all(self.nodes.iter().map(async |node| {
-            let child = node.child.as_ref().map(|child| child.pid());
-            let status = node.admin_address.ask_within(GetNode {}, ANSWER).await.ok();
-            let answers = status.filter(|status| status.name == node.name).map(|status| status.process_id);
-            [child, answers.filter(|pid| Some(*pid) != child)]
-        }));
-        let all: Vec<u32> = processes.await.into_iter().flatten().flatten().filter(|pid| *pid != 0).collect();
+    /// Kills the nodes that the supervisor has started, and returns the janitor, which does the rest.
+    pub(crate) async fn kill(mut self) -> Option<Janitor> {
+        for pid in self.nodes.iter().filter_map(DevNode::pid) {
+            send_signal(pid, Signal::SIGKILL);
+        }
+        while self.nodes.iter().any(|node| node.pid().is_some()) {
+            let place = next_exit(&mut self.nodes).await;
+            self.handle_exit(place);
+        }
+        self.janitor
+    }
+
+    /// Stops all nodes, including those started by hand: with SIGTERM, and with SIGKILL after `STOP_TIMEOUT` or at a further signal.
+    pub(crate) async fn stop(mut self) -> anyhow::Result<()> {
+        let mut all = Vec::from_iter(self.nodes.iter().filter_map(DevNode::pid));
+        let without_child = self.nodes.iter().filter(|node| node.pid().is_none());
+        all.extend(join_all(without_child.map(DevNode::ask_for_pid)).await.into_iter().flatten());
         self.print(&format!(
             "stopping {} (Ctrl-C again kills them)",
             quartet_units::words::count(all.len() as u64, "node")
@@ -272,17 +281,20 @@ impl Supervisor {
             while all.iter().any(|pid| send_signal(*pid, None)) {
                 // Reap exited children, which would otherwise still exist as zombies. The timeout polls for nodes that were started by
                 // hand.
-                let _exited = timeout(Duration::from_millis(20), self.next_exit()).await;
+                let _exited = timeout(Duration::from_millis(20), next_exit(&mut self.nodes)).await;
             }
         };
-        if timeout(STOP_TIMEOUT, gone).await.is_err() {
+        let failure = tokio::select! {
+            ended = timeout(STOP_TIMEOUT, gone) => {
+                ended.err().map(|_| format!("some nodes did not stop within {} s and were killed", STOP_TIMEOUT.as_secs()))
+            }
+            _ = self.signals.next() => Some("killed; nothing that was acknowledged is lost".to_owned()),
+        };
+        if let Some(failure) = failure {
             for pid in all.iter().filter(|pid| send_signal(**pid, None)) {
                 send_signal(*pid, Signal::SIGKILL);
             }
-            self.print(&format!(
-                "some nodes did not stop within {} s and were killed",
-                STOP_TIMEOUT.as_secs()
-            ))?;
+            return self.print(&failure);
         }
         let sum = |of: fn(&BalancerCounts) -> &AtomicU64| -> u64 {
             self.balancers.iter().map(|balancer| of(&balancer.counts).load(Ordering::Relaxed)).sum()
@@ -294,6 +306,12 @@ impl Supervisor {
             sum(|counts| &counts.disconnected),
         ))
     }
+}
+
+/// Waits until a process exits, and returns the place of its node.
+async fn next_exit(nodes: &mut [DevNode]) -> usize {
+    let ((), place, _) = select_all(nodes.iter_mut().map(|node| Box::pin(node.exit()))).await;
+    place
 }
 
 async fn ask_all(nodes: &[Address]) -> Answers {

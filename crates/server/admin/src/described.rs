@@ -54,6 +54,22 @@ pub(crate) struct RequestedMessage {
     message: Message,
 }
 
+/// A request for a device. It has either `payload` or `payload_base64`, and is neither retained nor delayed
+#[derive(JsonSchema)]
+pub(crate) struct DeviceRequest {
+    /// The topic on which the device responds. An MQTT 5.0 device finds it in the request
+    #[schemars(pattern(crate::grammar::TOPIC))]
+    response_topic: String,
+    /// How long to wait after the request is published: whole seconds from `1s` to `50s`, by default `10s`
+    #[schemars(pattern(crate::grammar::SPAN))]
+    timeout: Option<String>,
+    /// Also take a response without correlation data, which MQTT 3.1.1 lacks. Each open request then needs a response topic of its own
+    #[schemars(default)]
+    uncorrelated: bool,
+    #[schemars(flatten)]
+    message: RequestedMessage,
+}
+
 fn with_any_payload(schema: &mut schemars::Schema) {
     if let Some(fields) = schema.get_mut("properties") {
         fields["payload"] = serde_json::json!({ "description": "A string is published as its text, and other JSON as it is written" });

@@ -24,6 +24,7 @@ mod operations;
 pub mod plan;
 pub mod routing;
 mod row;
+mod sent_back;
 mod table;
 
 pub use client::{Address, Dial, Error};

@@ -66,6 +66,12 @@ impl Member {
         self.status.as_ref().ok().map(Node::role)
     }
 
+    /// Whether the node could serve clients, and waits only for `quartet dev`.
+    #[must_use]
+    pub fn is_held_by_dev(&self) -> bool {
+        self.status.as_ref().is_ok_and(|node| node.not_serving_reason == crate::nodes::HELD_BY_DEV)
+    }
+
     /// Whether the member answers and serves clients.
     pub fn serving(&self) -> bool {
         self.status.as_ref().is_ok_and(|status| status.serving)

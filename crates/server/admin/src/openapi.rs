@@ -107,6 +107,13 @@ fn request(route: &Route, generator: &mut SchemaGenerator) -> Value {
             let schema = route.request.made_by(generator)["properties"][BODY].take();
             operation["requestBody"] =
                 json!({ "required": true, "content": { "application/json": { "schema": schema } } });
+            if !route.sent_back.is_empty() {
+                let names = Vec::from_iter(route.sent_back.iter().map(|answer| answer.name())).join(" or ");
+                let text = format!(
+                    "It may also be the object {names}, as the API returns it. Fields that only the cluster sets are ignored"
+                );
+                operation["requestBody"]["description"] = text.into();
+            }
             continue;
         }
         let in_path = route.path.contains(&format!("{{{name}}}"));

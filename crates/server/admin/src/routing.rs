@@ -12,6 +12,7 @@ use tonic::codegen::http::{Method, Uri};
 
 use crate::openapi::Shape;
 use crate::plan::Consent;
+use crate::sent_back::{self, SentBack};
 use crate::table::{Entry, Table};
 
 /// The path prefix of all API routes.
@@ -34,6 +35,8 @@ pub(crate) struct Route {
     pub(crate) statuses: Vec<(u16, Option<&'static str>)>,
     pub(crate) refusals: Vec<u16>,
     pub(crate) further: Value,
+    /// The answers that the route also takes as its body.
+    pub(crate) sent_back: Vec<SentBack>,
 }
 
 impl Route {
@@ -50,6 +53,7 @@ impl Route {
             statuses,
             refusals,
             further: json!({}),
+            sent_back: Vec::new(),
         }
     }
 
@@ -193,6 +197,19 @@ impl Parameters {
     /// Whether the operation has a body.
     pub fn takes_body(&self) -> bool {
         self.schema["properties"].get(BODY).is_some()
+    }
+
+    /// If the body is one of these answers of the API, makes it that of a request.
+    pub(crate) fn take_back(&mut self, answers: &[SentBack]) -> Result<(), Status> {
+        if answers.is_empty() {
+            return Ok(());
+        }
+        let converted =
+            sent_back::to_request(answers, &self.schema["properties"][BODY], &self.texts, &self.body);
+        if let Some(body) = converted.map_err(|why| Status::invalid_argument(format!("the body: {why}")))? {
+            self.body = body;
+        }
+        Ok(())
     }
 
     /// Builds the operation's typed request. Parameters that are not in its schema are ignored.

@@ -15,6 +15,7 @@ use crate::grpc::Wire;
 use crate::openapi::Shape;
 use crate::plan::Consent;
 use crate::routing::{Parameters, Route};
+use crate::sent_back::{Returned, SentBack};
 
 /// Timeout for a request that a node answers from memory.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -243,6 +244,11 @@ impl<Q, A> Row<Q, A> {
     /// segment.
     pub(crate) fn or_in_query(self) -> Self {
         self.with_route(|route| route.or_in_query = true)
+    }
+
+    /// Lets the body also be this answer of the API.
+    pub(crate) fn takes_back<R: Returned>(self) -> Self {
+        self.with_route(|route| route.sent_back.push(SentBack::of::<R>()))
     }
 
     /// Sets the answer's content type. The default is JSON.

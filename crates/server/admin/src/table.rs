@@ -220,11 +220,11 @@ fn planned_over_grpc<N: Prepare<O>, O: Operation>(
 
 fn over_http<N: Perform<O>, O: Operation>(
     node: &N,
-    parameters: Parameters,
+    mut parameters: Parameters,
 ) -> Later<'_, (StatusCode, Value)> {
     Box::pin(async move {
         let row = O::row();
-        let request = row.read_http(&parameters)?;
+        let request = row.read_http(&mut parameters)?;
         let change = (row.audit)(&request);
         let work = async {
             if row.about.at_leader { node.at_leader(request).await } else { node.perform(request).await }
@@ -235,11 +235,11 @@ fn over_http<N: Perform<O>, O: Operation>(
 
 fn planned_over_http<N: Prepare<O>, O: Operation>(
     node: &N,
-    parameters: Parameters,
+    mut parameters: Parameters,
 ) -> Later<'_, (StatusCode, Value)> {
     Box::pin(async move {
         let row = O::row();
-        let request = Planned::new(row.read_http(&parameters)?, parameters.request::<Consent>()?);
+        let request = Planned::new(row.read_http(&mut parameters)?, parameters.request::<Consent>()?);
         let change = (Planned::<O>::row().audit)(&request);
         let work = async {
             if row.about.at_leader { node.at_leader(request).await } else { request.run(node).await }
@@ -253,7 +253,8 @@ fn planned_over_http<N: Prepare<O>, O: Operation>(
 }
 
 impl<Q, A> Row<Q, A> {
-    fn read_http(&self, parameters: &Parameters) -> Result<Q, Status> {
+    fn read_http(&self, parameters: &mut Parameters) -> Result<Q, Status> {
+        parameters.take_back(&self.about.route.as_ref().ok_or_else(no_route)?.sent_back)?;
         (self.http.as_ref().ok_or_else(no_route)?.request)(parameters)
     }
 

@@ -4,11 +4,13 @@
 //! also pauses when file descriptors or memory run out.
 
 mod keepalive;
-pub mod tcp;
+pub(crate) mod tcp;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+
+use arc_swap::ArcSwap;
 
 use crate::connection_task;
 use crate::context::ClientContext;
@@ -21,10 +23,13 @@ use tcp::TcpAcceptor;
 /// Pause after a failed accept: long enough for resources to be freed, short enough for waiting clients.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Accepts client connections on one listener until the future is dropped.
-pub async fn accept(mut acceptor: TcpAcceptor, entrance: Arc<OpenListener>, context: Arc<ClientContext>) {
+/// Accepts client connections on one socket until the future is dropped. Each gets the rules that `rules` has at that moment.
+pub(crate) async fn accept(
+    mut acceptor: TcpAcceptor,
+    rules: Arc<ArcSwap<OpenListener>>,
+    context: Arc<ClientContext>,
+) {
     let connections = &context.places.free;
-    context.rejections.watch_listener(&entrance);
     acceptor.set_keepalive(context.limits.tcp_keepalive);
     loop {
         let permit = match Arc::clone(connections).try_acquire_owned() {
@@ -36,7 +41,9 @@ pub async fn accept(mut acceptor: TcpAcceptor, entrance: Arc<OpenListener>, cont
                 permit
             }
         };
-        match acceptor.accept(&context.replica).await {
+        let accepted = acceptor.accept(&context.replica).await;
+        let entrance = rules.load_full();
+        match accepted {
             Ok((_, peer)) if !may_connect(entrance.listener.proxies.as_deref(), peer) => {
                 context.metrics.edge.proxy_refused(ProxyRefused::Untrusted);
                 entrance.note_refusal(RefusedAt::Address, peer);
@@ -48,7 +55,7 @@ pub async fn accept(mut acceptor: TcpAcceptor, entrance: Arc<OpenListener>, cont
                     tracing::debug!("tcp_nodelay: {error}");
                 }
                 let socket = ClientSocket::new(socket, context.memory.unsent_limit(context.places.taken()));
-                connection_task::spawn(&context, &entrance, socket, peer, permit, acceptor.backlog_empty_at);
+                connection_task::spawn(&context, entrance, socket, peer, permit, acceptor.backlog_empty_at);
             }
             Err(error) => {
                 context.metrics.accept_failures.inc();

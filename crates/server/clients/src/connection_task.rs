@@ -26,7 +26,7 @@ mod fetching;
 mod handshakes;
 mod large_packets;
 mod log_lines;
-pub mod operator;
+pub mod over_http;
 mod proposing;
 mod reading;
 mod remembering;
@@ -85,7 +85,7 @@ const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 /// that this node had applied before the client connected.
 pub(crate) fn spawn(
     context: &Arc<ClientContext>,
-    entrance: &Arc<OpenListener>,
+    entrance: Arc<OpenListener>,
     socket: ClientSocket,
     address: SocketAddr,
     permit: OwnedSemaphorePermit,
@@ -108,10 +108,12 @@ pub(crate) fn spawn(
     };
     match &listener.protocol {
         Protocol::Mqtt if listener.tls.is_none() && listener.proxies.is_none() => {
-            context.tasks.spawn(async move { over(task.run(Plain::new(socket)).await) });
+            context.tasks.spawn(async move {
+                let _open = entrance.refusals.admit();
+                over(task.run(Plain::new(socket)).await);
+            });
         }
         Protocol::Mqtt | Protocol::WebSocket(_) => {
-            let entrance = Arc::clone(entrance);
             context.tasks.spawn(async move { over(task.enter(socket, entrance).await) });
         }
     }
@@ -199,12 +201,12 @@ impl Task {
         context.metrics.opened(arrival.protocol);
         let mut outputs = Vec::new();
         let now = context.instant(Instant::now());
-        let operator = arrival.operator.as_ref();
-        let assigned = operator.map_or_else(|| context.assigned_client_id(), |login| login.client_id.clone());
+        let login = arrival.http_login.as_ref();
+        let assigned = login.map_or_else(|| context.assigned_client_id(), |login| login.client_id.clone());
         let mut connection = Connection::new(id, assigned, config, now, &mut outputs);
         connection.set_held_account(Arc::clone(&context.held_messages));
         let end_permit = context.replica.permit_for_end();
-        let rights = Rights::new(&context.replica, operator.is_some_and(|login| login.reads_only));
+        let rights = Rights::new(&context.replica, login.is_some_and(|login| login.reads_only));
         let mut task = Self {
             context,
             reloadable,

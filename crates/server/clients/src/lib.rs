@@ -12,7 +12,7 @@
 //!
 //! A link (a bridge to another system) acts as a client without a socket; see `links`.
 
-pub mod accept;
+mod accept;
 pub mod client_events;
 pub(crate) mod cluster_overrides;
 mod connect_lines;
@@ -25,6 +25,7 @@ mod finish;
 pub mod http_publishers;
 pub mod internal_connection;
 pub mod links;
+pub mod listeners;
 mod loans;
 pub mod mailbox;
 pub mod mailboxes;

@@ -1,11 +1,8 @@
 //! Counts the clients that this node rejects through no fault of their own, such as at a shared limit.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Weak};
 
-use parking_lot::Mutex;
 use quartet_connection::{ConnectRefusal, DisconnectReason, Error, StopReason};
-use quartet_edge::listener::OpenListener;
 use quartet_packet::ReasonCode;
 
 use crate::context::ClientContext;
@@ -67,7 +64,14 @@ pub struct Rejections {
     counts: [AtomicU64; Obstacle::ALL.len()],
     /// Number of listeners that have stopped accepting because the connection limit is reached.
     full_listeners: AtomicUsize,
-    listeners: Mutex<Vec<Weak<OpenListener>>>,
+}
+
+struct FullListener<'a>(&'a AtomicUsize);
+
+impl Drop for FullListener<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
 }
 
 impl Rejections {
@@ -78,22 +82,12 @@ impl Rejections {
         }
     }
 
-    pub(super) fn watch_listener(&self, listener: &Arc<OpenListener>) {
-        self.listeners.lock().push(Arc::downgrade(listener));
-    }
-
-    /// The node's listeners, which count what they refuse before CONNECT.
-    pub fn listeners(&self) -> Vec<Arc<OpenListener>> {
-        self.listeners.lock().iter().filter_map(Weak::upgrade).collect()
-    }
-
     /// Awaits a free connection slot, counting the listener as full in the meantime.
     pub(super) async fn while_full<T>(&self, wait: impl Future<Output = T>) -> T {
         self.full_listeners.fetch_add(1, Ordering::Relaxed);
-        // Cancellation would skip the decrement, but a listener is cancelled only when the node stops.
-        let room = wait.await;
-        self.full_listeners.fetch_sub(1, Ordering::Relaxed);
-        room
+        // A reload may remove the listener while it waits.
+        let _full = FullListener(&self.full_listeners);
+        wait.await
     }
 
     /// Returns the number of rejected clients for each cause.

@@ -60,7 +60,9 @@ impl fmt::Debug for Proofs {
 
 /// Closes connections with revoked credentials whenever a password file or revocation list changes. Runs until the future is dropped.
 pub async fn watch(context: Arc<ClientContext>, certificates: Arc<Certificates>) {
-    let (mut gone, mut lists, mut lists_changed) = (HashMap::new(), certificates.revocation_lists(), None);
+    let mut gone = HashMap::new();
+    let mut versions = certificates.versions_read();
+    let mut lists_changed = None;
     let mut last_without_users = Instant::now();
     loop {
         tick(LOOK).await;
@@ -75,9 +77,10 @@ pub async fn watch(context: Arc<ClientContext>, certificates: Arc<Certificates>)
         }
         gone.extend(context.authentication.take_gone());
         gone.retain(|_, at: &mut Instant| at.elapsed() < AFTER_A_CHANGE);
-        let now = certificates.revocation_lists();
-        if now != lists {
-            (lists, lists_changed) = (now, Some(Instant::now()));
+        let now = certificates.versions_read();
+        if now != versions {
+            versions = now;
+            lists_changed = Some(Instant::now());
         }
         if !gone.is_empty() || lists_changed.is_some_and(|at| at.elapsed() < AFTER_A_CHANGE) {
             context.mailboxes.stop_where(StopReason::Revoked, |mailbox| mailbox.proofs.are_lost(&gone));

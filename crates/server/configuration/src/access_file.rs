@@ -10,8 +10,8 @@
 //! differs from the last version recorded on this node's disk. So a restart, a new disk or a restore changes nothing. Neither does an
 //! invalid file, whose errors are logged with line and column.
 //!
-//! A file may have fallen behind the cluster's ACL. An edit of its comments then loads nothing, and one that would undo a newer
-//! restriction is refused. So is an edit whose plan needs force.
+//! An edit is refused while the ACL has another owner (`acl_owner.rs`), and if its plan needs force. One node's file may also have fallen
+//! behind another's. Then an edit that would undo a newer restriction is refused. In each case, an edit of only comments loads nothing.
 //!
 //! Adding a file to a node that has served without one also counts as an edit, if it is the cluster's first ACL file and holds an ACL that
 //! the cluster never had.
@@ -27,6 +27,7 @@ use quartet_acl::{AccessList, MAXIMUM_TEXT};
 use quartet_broker::{AccessState, text_digest};
 use quartet_replica::{AccessLoad, Replica, Serving};
 
+use super::acl_owner::AclOwner;
 use super::file_set::refused;
 use quartet_edge::file_watch::{FileStamps, FileWatch};
 use quartet_text_file as text_file;
@@ -76,6 +77,8 @@ pub struct AccessFileState {
     pub watch: FileWatch,
     /// The command that puts the file in force, while a valid version of it is refused.
     pub forcing_command: ArcSwapOption<String>,
+    /// The text of that version.
+    pub refused_text: ArcSwapOption<String>,
 }
 
 /// Makes the plan of loading an ACL. Its error says why the ACL is refused.
@@ -131,7 +134,10 @@ impl AccessFile {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             let now = self.stamps();
-            let due = self.state.watch.is_due(&now, false, Instant::now());
+            let refused_text = self.state.refused_text.load_full();
+            let is_forced =
+                refused_text.is_some_and(|text| *text == self.replica.access().borrow().list.text());
+            let due = is_forced || self.state.watch.is_due(&now, false, Instant::now());
             if due && self.replica.serving().borrow().is_yes() {
                 let read = self.read().await;
                 self.handle(read, now).await;
@@ -152,12 +158,14 @@ impl AccessFile {
     /// Loads a freshly read version of the file, or logs its errors. `stamps` is the file's metadata from before the read.
     async fn handle(&mut self, read: Result<AccessText, Vec<String>>, stamps: FileStamps) {
         let mut forcing_command = None;
+        let mut refused_text = None;
         let (faults, has_failed) = match read {
             Ok(written) => match self.load(&written).await {
                 Ok(()) => (Vec::new(), false),
                 Err(NotLoaded::Refused(why)) => {
                     let path = std::path::absolute(&self.path).unwrap_or_else(|_| self.path.clone());
                     forcing_command = Some(Arc::new(format!("quartet acl load {} --force", path.display())));
+                    refused_text = Some(Arc::new(written.list.text().to_owned()));
                     (vec![format!("{}: {why}", self.path.display())], false)
                 }
                 Err(NotLoaded::Failed(error)) => (vec![format!("{}: {error}", self.path.display())], true),
@@ -174,6 +182,7 @@ impl AccessFile {
             .map(|command| format!(". To accept that, run {command}"))
             .unwrap_or_default();
         self.state.forcing_command.store(forcing_command);
+        self.state.refused_text.store(refused_text);
         let faults = refused(SETTING, &self.path, faults);
         if self.state.watch.note(stamps, faults.clone(), Instant::now()) {
             for file in faults {
@@ -182,8 +191,13 @@ impl AccessFile {
         }
     }
 
-    /// Checks an edit of a file whose last version, with the digest `seen`, is not the ACL in force. Returns whether to load it.
-    fn check_behind(&self, new: &AccessList, seen: u64, access: &AccessState) -> Result<bool, NotLoaded> {
+    /// Checks an edit of a file whose last version has the digest `seen`. Returns whether to load it.
+    fn check_edit(&self, new: &AccessList, seen: u64, access: &AccessState) -> Result<bool, NotLoaded> {
+        let owner = self.replica.read(|broker| AclOwner::of(broker, Some(seen)));
+        let was_in_force = seen == text_digest(&plain(access.list.text()));
+        if was_in_force && !matches!(owner, Some(AclOwner::Apply(_))) {
+            return Ok(true);
+        }
         let earlier = |digest: u64| access.history.0.iter().find(|list| list.digest == digest);
         // A version with only new comments was never in force, and has the rules of the last file that was.
         let in_history = || earlier(seen).or_else(|| earlier(access.file?)).map(|list| list.text.to_string());
@@ -196,6 +210,14 @@ impl AccessFile {
             .or_else(in_history)
             .and_then(|text| AccessList::restore(&text).ok());
         let keeps_its_rules = last.as_ref().is_some_and(|last| last.changes_to(new).is_empty());
+        if let Some(other @ (AclOwner::Apply(_) | AclOwner::Operators)) = owner {
+            if keeps_its_rules {
+                return Ok(false);
+            }
+            return Err(NotLoaded::Refused(format!(
+                "the owner of the ACL is {other}, whose changes this file would replace; quartet acl show prints the ACL to begin from"
+            )));
+        }
         // If the last version is unknown, nothing shows that a rule was edited.
         let last = last.as_ref().unwrap_or(new);
         let Some(rule) = access.list.restriction_undone_by(new, last) else {
@@ -208,7 +230,8 @@ impl AccessFile {
 
     /// Loads the file's ACL for the cluster if it is a new edit, and records the file's digest on this node's disk.
     async fn load(&self, written: &AccessText) -> Result<(), NotLoaded> {
-        let (shown, text) = (self.path.display(), written.list.text());
+        let shown = self.path.display();
+        let text = written.list.text();
         let access = self.replica.access().borrow().clone();
         let digest = text_digest(text);
         let seen = self.replica.last_access_file().unwrap_or_else(|error| {
@@ -225,9 +248,8 @@ impl AccessFile {
                     "the ACL of {shown} is not in force: the cluster has a newer one, or it was cleared; this stays so \
                      until the file is edited"
                 );
-            } else if let Some(seen) =
-                seen.filter(|seen| ![NO_FILE, text_digest(&in_force)].contains(seen) && !was_misread)
-                && !self.check_behind(&written.list, seen, &access)?
+            } else if let Some(seen) = seen.filter(|seen| *seen != NO_FILE && !was_misread)
+                && !self.check_edit(&written.list, seen, &access)?
             {
                 tracing::warn!(
                     "the edit of {shown} changes no rule, so the cluster's newer ACL stays; quartet acl load puts the file in force"
@@ -236,7 +258,10 @@ impl AccessFile {
                 (self.check)(written.list.clone()).await.map_err(NotLoaded::Refused)?;
                 let load = AccessLoad { text: text.into(), replaces: access.loaded_at, from_file: true };
                 let index = self.replica.load_access(load).await.map_err(NotLoaded::Failed)?;
-                tracing::info!("the ACL of {shown} is in force from entry {}", index.0);
+                tracing::info!(
+                    "the ACL of {shown} is in force from entry {}; its owner is {SETTING}",
+                    index.0
+                );
             }
         }
         self.state.text.store(Some(Arc::new(text.to_owned())));

@@ -13,6 +13,7 @@
 
 pub(crate) mod access;
 pub mod access_file;
+pub mod acl_owner;
 mod amount;
 mod authentication;
 pub mod changes;

@@ -8,7 +8,7 @@ use quartet_websocket::Origins;
 
 use super::choice::Choice;
 use super::field::{Field, FieldError, text};
-use super::key::Applies::Restart;
+use super::key::Applies::NextConnection;
 use super::layers::Value;
 use super::reader::ConfigReader;
 use super::section::Section;
@@ -179,12 +179,12 @@ pub(super) fn read(reader: &mut ConfigReader, is_witness: bool) -> Vec<Config> {
 #[rustfmt::skip]
 fn read_one(reader: &mut ConfigReader, path: &str) -> Option<Config> {
     let mut section = reader.section(path);
-    let address: Option<SocketAddr> = section.key("address", Restart,
+    let address: Option<SocketAddr> = section.key("address", NextConnection,
         "The address to listen on. An IPv6 address accepts no IPv4 clients: `[::]` and `0.0.0.0` may be two listeners with the same port.")
         .required("address = \"127.0.0.1:1883\"");
-    let framing = section.key("protocol", Restart, "Plain MQTT, or MQTT in WebSockets.").or(Framing::Mqtt);
+    let framing = section.key("protocol", NextConnection, "Plain MQTT, or MQTT in WebSockets.").or(Framing::Mqtt);
     let framed = (framing == Framing::WebSocket, "is for a WebSocket; write protocol = \"websocket\"");
-    let websocket_path = section.key("path", Restart,
+    let websocket_path = section.key("path", NextConnection,
         "The path of WebSocket requests, without a query. If it is not set, every path is accepted.").only_if(framed)
         .optional_if(|path: &String| {
             let visible = path.bytes().all(|byte| byte.is_ascii_graphic());
@@ -194,22 +194,22 @@ fn read_one(reader: &mut ConfigReader, path: &str) -> Option<Config> {
             }
         });
     let origins = |list: &Vec<String>| Origins::from_list(list.iter().map(String::as_str));
-    let allowed_origins = section.key("allowed_origins", Restart,
+    let allowed_origins = section.key("allowed_origins", NextConnection,
         "The web pages whose scripts may connect by WebSocket. Empty: the pages of the node's own host. `*`: all pages.").only_if(framed)
         .or_if(Vec::new(), |list| origins(list).map(drop).map_err(|error| error.to_string()));
     let origins = origins(&allowed_origins).unwrap_or(Origins::OwnHost);
     let websocket = framed.0.then_some(WebSocket { path: websocket_path, origins });
-    let anonymous = section.key("anonymous", Restart,
+    let anonymous = section.key("anonymous", NextConnection,
         "Whether clients may connect without user name and password. Wrong credentials are refused either way. With \
          `until-first-user` they may until the cluster gets its first user, and not again when that user is removed.").or(Anonymous::Deny);
-    let use_username_as_client_id = section.key("use_username_as_client_id", Restart,
+    let use_username_as_client_id = section.key("use_username_as_client_id", NextConnection,
         "Whether the user's name replaces the client id, so that no client can use another user's id. Each user then has one session, and \
          clients without a user name are refused.").or(false);
-    let tenant = section.key("tenant", Restart,
+    let tenant = section.key("tenant", NextConnection,
         "The tenant of all clients of this listener. Users of another tenant are refused. If the tenant does not exist, all clients are \
          refused.")
         .optional_if(|name: &String| Namespace(name).is_valid().then_some(()).ok_or_else(|| format!("write {TENANT_NAMES}")));
-    let require_tenant = section.key("require_tenant", Restart,
+    let require_tenant = section.key("require_tenant", NextConnection,
         "Whether a client without a tenant is refused, such as a client whose certificate belongs to no user. If this key is not set, such \
          clients are admitted, and a cluster with tenants shows a notice in its status.").optional();
     let behind_proxy = section.peek("proxy_protocol") == Some(ProxyProtocol::Required);
@@ -218,13 +218,13 @@ fn read_one(reader: &mut ConfigReader, path: &str) -> Option<Config> {
         true => Permission::Allow,
         false => Permission::Deny,
     };
-    let sys = section.key("sys", Restart,
+    let sys = section.key("sys", NextConnection,
         "Whether clients may read `$SYS` and `$events`. On a loopback address the default is `allow`.").or(sys);
     let tls = read_tls(&mut section, path);
-    let proxied = section.key("proxy_protocol", Restart,
+    let proxied = section.key("proxy_protocol", NextConnection,
         "Whether each connection begins with a PROXY header (version 1 or 2), which has the client's address.").or(ProxyProtocol::Off);
     let proxied = (proxied == ProxyProtocol::Required, "is for the PROXY protocol; write proxy_protocol = \"required\"");
-    let proxies = section.key("trusted_proxies", Restart,
+    let proxies = section.key("trusted_proxies", NextConnection,
         "With `proxy_protocol`: the balancers that may connect. All other machines are refused.").only_if(proxied)
         .required_if("trusted_proxies = [\"10.0.0.0/8\"]", |networks: &Vec<Network>| match networks.len() {
             0..=MAXIMUM_PROXIES => Ok(()),
@@ -244,29 +244,29 @@ fn read_one(reader: &mut ConfigReader, path: &str) -> Option<Config> {
 /// Reads a listener's TLS settings. Returns `None` if TLS is off, or if the certificate or its key is not configured.
 #[rustfmt::skip]
 fn read_tls(section: &mut Section<'_>, path: &str) -> Option<ListenerTls> {
-    let is_on = section.key("tls", Restart, "Whether the listener speaks TLS 1.3 and 1.2, also under WebSockets (`wss`).").or(false);
+    let is_on = section.key("tls", NextConnection, "Whether the listener speaks TLS 1.3 and 1.2, also under WebSockets (`wss`).").or(false);
     let tls = (is_on, "is for TLS; write tls = true");
     let asked = section.peek("client_certificate").unwrap_or(ClientCertificate::None);
     let clients = (asked != ClientCertificate::None, "is for clients with certificates; write client_certificate = \"required\"");
     let file = |key: &str, path_of_file| PemFile { setting: format!("{path}.{key}"), path: path_of_file };
-    let certificate = section.key("certificate", Restart,
+    let certificate = section.key("certificate", NextConnection,
         "With `tls`: PEM file of the listener's certificate, and its intermediate certificates. A changed file applies to new connections \
          without a restart. Changed files of `key` and `client_authority` need no restart either.")
         .only_if(tls).required_file("certificate = \"server.crt\"");
-    let chain = section.key("certificate_chain", Restart,
+    let chain = section.key("certificate_chain", NextConnection,
         "With `tls`: PEM file with the intermediate certificates, if `certificate` lacks them. Unrelated certificates are ignored. A \
          changed file applies to new connections without a restart.").only_if(tls).file();
-    let key = section.key("key", Restart, "With `tls`: PEM file of the certificate's private key, not encrypted.")
+    let key = section.key("key", NextConnection, "With `tls`: PEM file of the certificate's private key, not encrypted.")
         .only_if(tls).required_file("key = \"server.key\"");
-    let authority = section.key("client_authority", Restart,
+    let authority = section.key("client_authority", NextConnection,
         "With client certificates: PEM file of the CAs that sign them.")
         .only_if(tls).only_if(clients).required_file("client_authority = \"clients-ca.crt\"");
-    let client_certificate = section.key("client_certificate", Restart,
+    let client_certificate = section.key("client_certificate", NextConnection,
         "Whether clients present a certificate. A presented certificate is always verified.").only_if(tls).or(ClientCertificate::None);
-    let revocation_list = section.key("client_revocation_list", Restart,
+    let revocation_list = section.key("client_revocation_list", NextConnection,
         "With client certificates: file of revocation lists (PEM or DER), one from each CA in the chain of a client's certificate. A \
          changed file applies to new connections without a restart.").only_if(tls).only_if(clients).file();
-    let UserName(identity) = section.key("identity", Restart,
+    let UserName(identity) = section.key("identity", NextConnection,
         "The field of a client certificate that gives the user name: the common name (`cn`), or a subject alternative name (`dns`, `uri` \
          or `email`), of which there must be exactly one of that type. With `credentials`, the user name comes from a password or token \
          login, which the client needs in addition to its certificate.").only_if(tls).only_if(clients)

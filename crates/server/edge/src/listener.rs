@@ -98,8 +98,8 @@ pub struct OpenListener {
     pub listener: Listener,
     /// The listener's TLS identity, which is reloaded when its files change.
     pub identity: Option<Arc<TlsIdentity>>,
-    /// The connections that it has closed before their CONNECT.
-    pub refusals: Refusals,
+    /// The connections that its address has closed before their CONNECT, and those that are open. A reload keeps them.
+    pub refusals: Arc<Refusals>,
 }
 
 impl OpenListener {

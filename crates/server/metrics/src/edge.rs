@@ -126,6 +126,16 @@ impl EdgeMetrics {
         self.revocation_lists_due.get_or_create(&OfSetting { setting: setting.to_owned() }).set(at);
     }
 
+    /// Removes the dates of a certificate and its revocation list, which the configuration no longer names under these keys.
+    pub fn forget_certificate(&self, setting: &str, list_setting: Option<&str>) {
+        let label = OfSetting { setting: setting.to_owned() };
+        self.certificates_begin.remove(&label);
+        self.certificates_end.remove(&label);
+        if let Some(setting) = list_setting {
+            self.revocation_lists_due.remove(&OfSetting { setting: setting.to_owned() });
+        }
+    }
+
     /// Counts the rejection of a changed TLS file. `setting` is the configuration key that names the file.
     pub fn certificate_refused(&self, setting: &str) {
         self.certificates_refused.get_or_create(&OfSetting { setting: setting.to_owned() }).inc();

@@ -35,22 +35,21 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use quartet_authentication::{self as authentication, Authentication};
-use quartet_clients::accept::tcp::TcpAcceptor;
 use quartet_clients::context::ClientContext;
 use quartet_clients::links::RunningLinks;
 use quartet_clients::links::supervisor::Supervisor;
+use quartet_clients::listeners::{ListenerError, Listeners};
 use quartet_clients::mailboxes::{Mailboxes, OrphanedSession};
 use quartet_clients::qos0::Qos0Router;
 use quartet_clients::replica_sink::ReplicaSink;
-use quartet_clients::{accept, connection_task, revoked};
+use quartet_clients::{connection_task, revoked};
 use quartet_cluster_port::GrpcPort;
 use quartet_cluster_port::connector::TlsDial;
 use quartet_configuration::access_file::{self, AccessFile};
 use quartet_configuration::for_node::NodeConfig;
 use quartet_edge::limits::memory::MemoryMark;
 use quartet_edge::listener::ListenError;
-use quartet_edge::listener::OpenListener;
-use quartet_edge::tls::{self, Certificates, ClientCertificate};
+use quartet_edge::tls::{self, Certificates};
 use quartet_metrics::Metrics;
 use quartet_operators::admin::{Services, alarm_history, verified};
 use quartet_operators::alarms::{self, Alarms};
@@ -103,6 +102,15 @@ pub enum Error {
     },
 }
 
+impl From<ListenerError> for Error {
+    fn from(error: ListenerError) -> Self {
+        match error {
+            ListenerError::Address(_, error) => error.into(),
+            ListenerError::Certificate(error) => error.into(),
+        }
+    }
+}
+
 impl Error {
     fn of_replica(error: quartet_replica::Error, config: &quartet_replica::Config) -> Self {
         match error.is_lost_disk() {
@@ -135,17 +143,8 @@ pub async fn run(
     let grpc = GrpcPort::bind(config.cluster)?;
     let metrics = Arc::new(Metrics::default());
     let certificates = Arc::new(Certificates::new(Arc::clone(&metrics)));
-    let mut listeners = Vec::new();
-    for listener in &config.listeners {
-        let (what, address) = (listener.protocol.what(), listener.address);
-        let socket = TcpAcceptor::bind(address);
-        let socket = socket.map_err(|source| ListenError { what, address, source })?;
-        let identity = listener.tls.as_ref().map(|tls| certificates.load(tls.config.clone())).transpose()?;
-        listeners.push((
-            socket,
-            Arc::new(OpenListener { listener: listener.clone(), identity, refusals: Default::default() }),
-        ));
-    }
+    let listeners = Arc::new(Listeners::new(Arc::clone(&certificates)));
+    listeners.commit(listeners.prepare(&config.listeners)?);
     let life = Arc::new(Life::default());
     let probes = Arc::new(Probes::new(Arc::clone(&life)));
     let https = config.http.as_ref().and_then(|http| http.tls.clone()).map(|files| certificates.load(files));
@@ -197,37 +196,16 @@ pub async fn run(
         backlog: Arc::default(),
         rates: Arc::default(),
         http: config.http.as_ref().map(|http| http.address),
-        needs_tenant: {
-            let has_remote = config.listeners.iter().any(|listener| !listener.address.ip().is_loopback());
-            let mut outer = config
-                .listeners
-                .iter()
-                .filter(|listener| !has_remote || !listener.address.ip().is_loopback());
-            outer.all(|listener| listener.tenant.is_some() || listener.requires_tenant)
-        },
-        overlooking_tenants: config
-            .listeners
-            .iter()
-            .find(|listener| listener.overlooks_tenants)
-            .map(|listener| listener.address),
-        needs_certificates: config.listeners.iter().all(|listener| {
-            listener
-                .tls
-                .as_ref()
-                .is_some_and(|tls| tls.config.client_certificate == ClientCertificate::Required)
-        }),
+        listeners: Arc::clone(&listeners),
         alarms: Arc::new(Alarms::new(config.name.clone(), config.replica.settings.clone())),
     };
     let links = Supervisor::new(Arc::clone(&context), Arc::clone(&handle.links), &config);
-    probes.attach(&context, &certificates, config.listeners.len());
+    probes.attach(&context, &certificates, &listeners);
     let Services { routes, admin } = services(handle.clone());
     asked.attach(handle.clone(), config.http.map(|http| http.api).zip(admin.clone()));
     let grpc = grpc.start(&replica, routes, identity, Arc::clone(&context.metrics))?;
 
     let mut tasks = JoinSet::new();
-    for (socket, entrance) in listeners {
-        tasks.spawn(accept::accept(socket, entrance, Arc::clone(&context)));
-    }
     tasks.spawn(release_orphaned(Arc::clone(&context), orphaned));
     tasks.spawn(links.run());
     if let Some(admin) = admin.clone() {
@@ -258,17 +236,23 @@ pub async fn run(
         AccessFile::new(path, replica.clone(), access_state, check).watch()
     });
     let without_list = OptionFuture::from(access_file);
-    tasks.spawn(probes.follow(replica.clone()));
+    tasks.spawn(probes.follow(replica.clone(), config.replica.is_made_for_new_cluster));
     if !config.system.is_zero() {
         let (metrics, replica, name) = (Arc::clone(&context.metrics), replica.clone(), config.name.clone());
         let report = SysReport { replica, metrics, name, started: Instant::now() };
         tasks.spawn(report.run(config.system));
     }
 
-    life.enter(Phase::Open);
-
+    let opening = async {
+        life.wait_for_release().await;
+        listeners.open(&context);
+        life.enter(Phase::Open);
+        std::future::pending().await
+    };
     let stopping = async {
         tokio::select! {
+            biased;
+            () = opening => {}
             () = stop => {}
             () = life.asked_to_end() => {}
         }
@@ -279,7 +263,7 @@ pub async fn run(
         error = replica.failed() => Some(Error::of_replica(error, &config.replica)),
         Some(faults) = without_list => Some(Error::AccessList(faults)),
     };
-    // Listeners close here: no new connections are accepted.
+    listeners.close().await;
     tasks.shutdown().await;
     match failure {
         None => {

@@ -56,8 +56,14 @@ pub(crate) async fn in_order(context: &ClientContext, grpc: GrpcServer) {
         // Transfer leadership first, so that the cluster continues under another leader while clients are disconnected.
         // The wait is short, since the other nodes may have stopped. The replica's shutdown tries again.
         let limit = context.reloadable().shutdown_timeout / HAND_OVER_SHARE;
-        tokio::time::timeout(limit, context.replica.transfer_leadership()).await.ok();
-        disconnect_clients(context).await;
+        let hand_over = async {
+            tokio::time::timeout(limit, context.replica.transfer_leadership()).await.ok();
+            disconnect_clients(context).await;
+        };
+        tokio::select! {
+            () = hand_over => {}
+            () = context.replica.wait_until_majority_is_gone() => {}
+        }
         close_clients(context, StopReason::ServerStopping).await;
         // Close gRPC last: peers must be able to reach this node until the end of its boot (this run of the process) is committed.
         context.replica.shutdown().await;

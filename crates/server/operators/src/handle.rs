@@ -13,6 +13,7 @@ use crate::probes::Probes;
 use crate::rates::RateHistory;
 use quartet_clients::context::ClientContext;
 use quartet_clients::links::RunningLinks;
+use quartet_clients::listeners::Listeners;
 use quartet_edge::tls::Certificates;
 use quartet_metrics::Metrics;
 
@@ -43,12 +44,8 @@ pub struct Handle {
     pub rates: Arc<RateHistory>,
     /// The state behind this node's alarms.
     pub alarms: Arc<Alarms>,
-    /// Whether all listeners require a client certificate. If so, a password is not enough to publish over HTTP either.
-    pub needs_certificates: bool,
-    /// Whether every listener for remote clients is bound to a tenant. If so, users without a tenant may not publish over HTTP either.
-    pub needs_tenant: bool,
-    /// A listener that has neither `tenant` nor `require_tenant`.
-    pub overlooking_tenants: Option<SocketAddr>,
+    /// Where clients connect.
+    pub listeners: Arc<Listeners>,
     /// Where the node answers HTTP.
     pub http: Option<SocketAddr>,
 }

@@ -31,6 +31,8 @@ pub enum Phase {
 pub struct Life {
     phase: watch::Sender<Phase>,
     end: CancellationToken,
+    /// Whether clients must wait, because `quartet dev` still prepares the cluster.
+    is_held: watch::Sender<bool>,
     /// The clones of this `Arc` count the drain requests whose safety is still being checked.
     intents: Arc<()>,
 }
@@ -40,6 +42,7 @@ impl Default for Life {
         Self {
             phase: watch::Sender::new(Phase::Starting),
             end: CancellationToken::new(),
+            is_held: watch::Sender::new(false),
             intents: Arc::default(),
         }
     }
@@ -54,6 +57,26 @@ impl Life {
     /// Begins a phase.
     pub fn enter(&self, phase: Phase) {
         self.phase.send_replace(phase);
+    }
+
+    /// Keeps the listeners from opening until [`Self::release_clients`]. Operators are served meanwhile.
+    pub fn hold_clients(&self) {
+        self.is_held.send_replace(true);
+    }
+
+    /// Lets the listeners open.
+    pub fn release_clients(&self) {
+        self.is_held.send_replace(false);
+    }
+
+    pub(crate) fn holds_clients(&self) -> bool {
+        *self.is_held.borrow()
+    }
+
+    /// Waits until the listeners may open.
+    pub async fn wait_for_release(&self) {
+        // Never an error: the sender is in `self`.
+        self.is_held.subscribe().wait_for(|is_held| !is_held).await.ok();
     }
 
     /// Requests a graceful shutdown. Further requests change nothing.

@@ -28,6 +28,7 @@ use crate::life::{Life, Phase};
 use check::Check;
 use heartbeat::Heartbeat;
 use quartet_clients::context::ClientContext;
+use quartet_clients::listeners::Listeners;
 use quartet_clients::rejections::NoRoom;
 use quartet_edge::tls::Certificates;
 use settled::SettledServing;
@@ -45,8 +46,8 @@ pub struct Probes {
     /// The event loops of Raft and of its connections to peers. On a small machine they are the same.
     raft: OnceLock<[Heartbeat; 2]>,
     context: OnceLock<Arc<ClientContext>>,
-    /// The node's certificates, and its number of listeners.
-    certificates: OnceLock<(Arc<Certificates>, usize)>,
+    /// The node's certificates, and its listeners.
+    certificates: OnceLock<(Arc<Certificates>, Arc<Listeners>)>,
     serving: Mutex<SettledServing>,
     started: AtomicBool,
 }
@@ -66,8 +67,13 @@ impl Probes {
     }
 
     /// Adds the replica and the clients, once the state is read from the disk.
-    pub fn attach(&self, context: &Arc<ClientContext>, certificates: &Arc<Certificates>, listeners: usize) {
-        self.certificates.get_or_init(|| (Arc::clone(certificates), listeners));
+    pub fn attach(
+        &self,
+        context: &Arc<ClientContext>,
+        certificates: &Arc<Certificates>,
+        listeners: &Arc<Listeners>,
+    ) {
+        self.certificates.get_or_init(|| (Arc::clone(certificates), Arc::clone(listeners)));
         self.raft.get_or_init(|| {
             [context.replica.runtime(), context.replica.peer_runtime()].each_ref().map(Heartbeat::of)
         });
@@ -75,11 +81,18 @@ impl Probes {
     }
 
     /// Keeps track of whether the replica can serve clients, until the replica stops.
-    pub async fn follow(self: Arc<Self>, replica: Replica) {
+    pub async fn follow(self: Arc<Self>, replica: Replica, is_new_cluster: bool) {
         let mut serving = replica.serving();
+        // A new cluster has nothing to catch up with, so its first readiness needs no time to settle.
+        let mut is_prompt = is_new_cluster;
         loop {
             let now = *serving.borrow_and_update();
-            self.serving.lock().change(now, Instant::now());
+            if is_prompt && now.is_yes() {
+                is_prompt = false;
+                *self.serving.lock() = SettledServing::new(now, Instant::now());
+            } else {
+                self.serving.lock().change(now, Instant::now());
+            }
             if serving.changed().await.is_err() {
                 return;
             }
@@ -152,9 +165,9 @@ impl Probes {
         if let Some(joined) = checks.first_mut().filter(|_| is_loading) {
             *joined = Check::fault(joined.name, LOADING);
         }
-        let all_expired = |(all, listeners): &(Arc<Certificates>, usize)| {
+        let all_expired = |(all, listeners): &(Arc<Certificates>, Arc<Listeners>)| {
             all.expired().iter().filter(|setting| setting.starts_with("listener")).count()
-                >= *listeners.max(&1)
+                >= listeners.all().len().max(1)
         };
         // If all listeners' certificates have expired, report the node as full: it can take no new clients, but keeps its existing ones.
         if let Some(room) = checks.last_mut().filter(|_| self.certificates.get().is_some_and(all_expired)) {

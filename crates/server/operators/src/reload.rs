@@ -2,12 +2,12 @@
 //!
 //! ```text
 //!   SIGHUP ────────────┐              ┌─► log level
-//!                      ├─► Reload ────┼─► clients: settings of new connections, limits
+//!                      ├─► Reload ────┼─► clients: listeners, settings of new connections, limits
 //!   `quartet reload` ──┘   (checks    ├─► certificates, passwords, keys, ACL: read now
 //!                           all of it)└─► the list of changes, and of those that need a restart
 //! ```
 //! An invalid configuration changes nothing, and its faults are reported as at startup. Settings that are hard to change in a running
-//! process (sockets, directories, Raft timeouts) need a restart, which sessions survive.
+//! process (the ports of peers and of HTTP, directories, Raft timeouts) need a restart, which sessions survive.
 
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -21,17 +21,22 @@ use crate::admin::address;
 use crate::handle::Handle;
 use crate::logging::SetLevel;
 use quartet_authentication::{self as authentication, AuthenticationRules};
+use quartet_clients::listeners::{ListenerError, PreparedListeners};
 use quartet_cluster_port::connector::{ClientTls, Connector};
 use quartet_cluster_port::key_connector::KeyConnector;
 use quartet_configuration::changes::{Change, changes};
+use quartet_configuration::for_node::NodeConfig;
 use quartet_configuration::next_start::NextStart;
 use quartet_configuration::reference::Applies;
 use quartet_configuration::{Config, Error, Overrides};
+use quartet_edge::listener::OpenListener;
 use quartet_edge::tls::{self, Renewal};
 
 /// The interval at which the configuration files are checked for changes. It equals the interval for certificates, so that an idle node
 /// wakes once for both.
 const LOOK: Duration = Duration::from_secs(5);
+
+const SEEDS: &str = "cluster.seeds";
 
 /// Holds the configuration of a running node, and reloads it.
 pub struct Reload {
@@ -53,6 +58,17 @@ pub struct Reloaded {
     pub(crate) changes: Vec<Change>,
     /// Descriptions of the authentication files that were read. Their content may have changed even if no configuration key has.
     pub(crate) files_read: Vec<String>,
+    /// What the open connections of changed and removed listeners keep.
+    pub(crate) kept: Vec<String>,
+}
+
+/// A new configuration, with everything that could fail already done.
+struct Checked {
+    config: Config,
+    for_node: NodeConfig,
+    rules: AuthenticationRules,
+    listeners: PreparedListeners,
+    renewed: Vec<Change>,
 }
 
 impl Reload {
@@ -114,35 +130,37 @@ impl Reload {
 
     fn reload(&self) -> Result<Reloaded, Error> {
         let mut read = self.read.lock();
-        let config = Config::load(&self.path, Overrides::of_process(&self.flags));
-        // Reload the certificates last, because they take effect as soon as they are read, and an earlier error must change nothing.
-        let files = config.and_then(|config| {
-            config.check_watched_files()?;
-            let rules = self.rules(&config)?;
-            Ok((rules, self.renewed(&config)?, config))
-        });
-        let (config, rules, renewed) = match files {
-            Ok((rules, renewed, config)) => (config, rules, renewed),
-            Err(error) => {
-                tracing::error!("the configuration is not reloaded, and nothing changes: {error}");
-                return Err(error);
-            }
+        let Some(node) = self.node.get() else {
+            return Err(read.file_faults(vec![(
+                "node".to_owned(),
+                "the node is still starting; reload it again".to_owned(),
+            )]));
+        };
+        let Checked { config, for_node, rules, listeners, renewed } =
+            self.check(node).inspect_err(|error| {
+                tracing::error!("the configuration is not reloaded, and nothing changes: {error}")
+            })?;
+        let only_adds_seeds = node.replica.note_reloaded_seeds(&for_node.replica.seeds);
+        let is_done = |change: &Change| {
+            matches!(change.applies, Applies::AtOnce | Applies::NextConnection)
+                || only_adds_seeds && change.path == SEEDS
         };
         let mut found = changes(&read, &config);
-        found.retain(|change| matches!(change.applies, Applies::AtOnce | Applies::NextConnection));
-        let started = changes(&self.started, &config).into_iter();
-        found
-            .extend(started.filter(|change| matches!(change.applies, Applies::Restart | Applies::Formation)));
+        found.retain(is_done);
+        for change in found.iter_mut().filter(|change| change.path == SEEDS) {
+            change.applies = Applies::AtOnce;
+        }
+        let kept = kept_by_connections(&node.listeners.all(), &config, &found);
+        found.extend(changes(&self.started, &config).into_iter().filter(|change| !is_done(change)));
         found.extend(renewed);
-        found.sort_by(|a, b| a.path.cmp(&b.path));
+        found.sort_by(|one, other| one.path.cmp(&other.path));
+
         (self.set_level)(config.log.level);
-        if let Some(Handle { context, .. }) = self.node.get() {
-            context.renew(&config.for_node());
-        }
-        let files_read = rules.as_ref().map(AuthenticationRules::files_read).unwrap_or_default();
-        if let (Some(Handle { context, .. }), Some(rules)) = (self.node.get(), rules) {
-            context.authentication.put_in_force(rules);
-        }
+        node.context.renew(&for_node);
+        let files_read = rules.files_read();
+        node.context.authentication.put_in_force(rules);
+        node.listeners.commit(listeners);
+
         tracing::info!(changes = found.len(), "the configuration is reloaded");
         for change in &found {
             match change.applies {
@@ -150,33 +168,84 @@ impl Reload {
                 Applies::Restart | Applies::Formation => tracing::warn!("{change}"),
             }
         }
+        for line in &kept {
+            tracing::warn!("{line}");
+        }
+        if found.iter().any(|change| change.path.starts_with("listener.")) {
+            for warning in for_node.listeners.iter().filter_map(|listener| listener.exposed_passwords()) {
+                tracing::warn!("{warning}");
+            }
+        }
         for file in &files_read {
             tracing::info!("this node has read {file}");
         }
         *read = config;
-        Ok(Reloaded { changes: found, files_read })
+        Ok(Reloaded { changes: found, files_read, kept })
     }
 
-    /// Reloads the certificate files, and returns one `Change` for each replaced certificate or revocation list.
-    fn renewed(&self, config: &Config) -> Result<Vec<Change>, Error> {
-        let Some(Handle { certificates, .. }) = self.node.get() else { return Ok(Vec::new()) };
-        let text = |fault: &tls::TlsFileError| (fault.setting.clone(), fault.to_string());
-        let renewals = certificates.reload();
-        let renewals = renewals.map_err(|faults| config.file_faults(faults.iter().map(text).collect()))?;
+    /// Reads the configuration and its files, and binds the addresses of new listeners.
+    fn check(&self, node: &Handle) -> Result<Checked, Error> {
+        let config = Config::load(&self.path, Overrides::of_process(&self.flags))?;
+        config.check_watched_files()?;
+        if config.listeners.is_empty() != self.started.listeners.is_empty() {
+            let text = "a node becomes a witness, or ceases to be one, only with a restart".to_owned();
+            return Err(config.file_faults(vec![("node.role".to_owned(), text)]));
+        }
+        let of_login_file =
+            |fault: &authentication::AuthFileError| (fault.setting.to_owned(), fault.to_string());
+        let rules = node.context.authentication.read(&config.authentication);
+        let rules = rules.map_err(|faults| config.file_faults(faults.iter().map(of_login_file).collect()))?;
+        let of_tls_file = |fault: &tls::TlsFileError| (fault.setting.clone(), fault.to_string());
+        let for_node = config.for_node();
+        let listeners = node.listeners.prepare(&for_node.listeners).map_err(|error| {
+            config.file_faults(vec![match error {
+                ListenerError::Address(place, error) => {
+                    (format!("listener.{place}.address"), error.to_string())
+                }
+                ListenerError::Certificate(fault) => of_tls_file(&fault),
+            }])
+        })?;
+        // The certificates come last, because they take effect as soon as they are read.
+        let renewals = node.certificates.reload(&listeners.leaving_identities);
+        let renewals =
+            renewals.map_err(|faults| config.file_faults(faults.iter().map(of_tls_file).collect()))?;
         let change = |renewal: Renewal| Change {
             path: renewal.setting,
             from: Some(renewal.from),
             to: Some(renewal.to),
             applies: Applies::NextConnection,
         };
-        Ok(renewals.into_iter().map(change).collect())
+        Ok(Checked {
+            config,
+            for_node,
+            rules,
+            listeners,
+            renewed: renewals.into_iter().map(change).collect(),
+        })
     }
+}
 
-    /// Reads the files for authentication again.
-    fn rules(&self, config: &Config) -> Result<Option<AuthenticationRules>, Error> {
-        let Some(Handle { context, .. }) = self.node.get() else { return Ok(None) };
-        let text = |fault: &authentication::AuthFileError| (fault.setting.to_owned(), fault.to_string());
-        let rules = context.authentication.read(&config.authentication);
-        rules.map(Some).map_err(|faults| config.file_faults(faults.iter().map(text).collect()))
+/// Says what the open connections of the `present` listeners keep, where `config` changes or removes their listener.
+fn kept_by_connections(present: &[Arc<OpenListener>], config: &Config, found: &[Change]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for open in present.iter().filter(|open| open.refusals.connections() > 0) {
+        let address = open.listener.address;
+        let what = match config.listeners.iter().position(|listener| listener.address == address) {
+            None => "is closed",
+            Some(place) if has_changed(place, found) => "has new rules",
+            Some(_) => continue,
+        };
+        lines.push(format!(
+            "the listener {address} {what}. Open connections keep the login and the rights that it gave them ({} now); quartet client \
+             kick ends one, and a restart all",
+            open.refusals.connections()
+        ));
     }
+    lines
+}
+
+/// Whether a change belongs to the listener at this place. A removed listener may have had the same number.
+fn has_changed(place: usize, found: &[Change]) -> bool {
+    let section = format!("listener.{place}.");
+    found.iter().any(|change| change.path.strip_prefix(&section).is_some_and(|key| key != "address"))
 }

@@ -54,6 +54,9 @@ pub struct Config {
     /// The path where an import from another broker leaves its state. While that state is there, this node refuses to form an empty
     /// cluster.
     pub first_state: Option<PathBuf>,
+    /// Whether the command that starts this process has just made the data directory, for a new cluster. No configuration key sets this:
+    /// a file outlives the directory, and an emptied node must wait for the calls of its old cluster.
+    pub is_made_for_new_cluster: bool,
     /// The number of threads for the connections to peers. With none, Raft's thread serves them.
     pub peer_threads: usize,
     /// Limits on the sizes of entries, buffers and caches.
@@ -148,6 +151,7 @@ impl Config {
             settings: Settings::of_new_clusters(),
             access_list: false,
             first_state: None,
+            is_made_for_new_cluster: false,
             peer_threads: 0,
             limits: Limits::default(),
             timing: Timing::default(),

@@ -71,6 +71,8 @@ pub(crate) struct Formed {
     pub(crate) upgrade_warning: Mutex<String>,
     /// On the leader: which members lack its shared key (`members/same_key.rs`).
     pub(crate) missing_keys: Mutex<Option<String>>,
+    /// The seeds that the configuration has gained since the start. The next start will have them.
+    pub(crate) added_seeds: Mutex<Vec<crate::config::Seed>>,
     /// Allows one change of the members at a time.
     pub(crate) changes: tokio::sync::Mutex<()>,
 }

@@ -38,6 +38,7 @@ use crate::members::closed_port::stage_of;
 use crate::members::formation::Formation;
 use crate::members::upgrade::{self, UpgradeOutcome};
 use crate::members::{MajorityRule, MembershipChange, change, membership_view::furthest_voter};
+use crate::members::{leader_gone, seeds};
 use crate::proposing::permit::ProposalPermit;
 use crate::service::{PeerService, PeerServiceServer};
 use crate::shared_key::{NodeKey, Stage};
@@ -550,16 +551,11 @@ impl Replica {
         let step = self.parts.config.timing.shutdown;
         self.parts.view.set_serving(Serving::Stopping);
         if let Some(formed) = self.formation.formed().filter(|_| !self.parts.shutdown.has_failed()) {
-            // The last node of a cluster that stops as a whole waits for both in vain. In turn they would leave no time for its checkpoint.
-            let (has_handed_over, ended) =
-                tokio::join!(self.transfer_leadership(), tokio::time::timeout(step, Self::end_boot(&formed)));
-            if !has_handed_over && furthest_voter(&formed).is_some() {
-                tracing::warn!("no other node took over the leadership");
-            }
-            if ended.is_err() {
-                tracing::warn!(
-                    "the cluster has not confirmed the stop of this node in time: the leader declares it down after cluster.node_down_after"
-                );
+            tokio::select! {
+                () = self.leave(&formed) => {}
+                () = leader_gone::wait_until_majority_is_gone(&formed) => {
+                    tracing::info!("most voters have stopped, so the cluster learns of this stop later");
+                }
             }
             match tokio::time::timeout(step, self.checkpoint()).await {
                 Ok(Ok(())) => {}
@@ -572,6 +568,35 @@ impl Replica {
             }
         }
         self.stop().await;
+    }
+
+    /// Waits until most voters refuse connections, as when a whole cluster stops. No wait for a commit can succeed then.
+    pub async fn wait_until_majority_is_gone(&self) {
+        match self.formation.formed() {
+            Some(formed) => leader_gone::wait_until_majority_is_gone(&formed).await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Takes note of the seeds of a reloaded configuration, and returns whether they need no restart.
+    pub fn note_reloaded_seeds(&self, seeds: &[crate::Seed]) -> bool {
+        self.formation.formed().is_some_and(|formed| seeds::note_reloaded(&formed, seeds))
+    }
+
+    /// Hands over the leadership, and ends this boot in the log.
+    async fn leave(&self, formed: &Formed) {
+        let step = self.parts.config.timing.shutdown;
+        // A node that is cut off waits for both in vain. In turn they would leave no time for its checkpoint.
+        let (has_handed_over, ended) =
+            tokio::join!(self.transfer_leadership(), tokio::time::timeout(step, Self::end_boot(formed)));
+        if !has_handed_over && furthest_voter(formed).is_some() {
+            tracing::warn!("no other node took over the leadership");
+        }
+        if ended.is_err() {
+            tracing::warn!(
+                "the cluster has not confirmed the stop of this node in time: the leader declares it down after cluster.node_down_after"
+            );
+        }
     }
 
     /// Declares this node down in the log, once its clients' last commands are applied.

@@ -82,13 +82,18 @@ pub(crate) struct Parts {
 
 impl Parts {
     pub(crate) fn new(config: Config) -> Self {
-        let (counters, view) = (Arc::new(Counters::default()), Arc::new(View::new()));
+        let counters = Arc::new(Counters::default());
+        let view = Arc::new(View::new());
+        let disk_judge = DiskJudge::new();
+        if config.is_made_for_new_cluster {
+            disk_judge.learn(Evidence::MadeForNewCluster);
+        }
         Self {
             shutdown: Shutdown::new(Arc::clone(&view)),
             applier: Arc::new(StateLock::new(Applier::new(0))),
             inlet: Arc::new(Inlet::new(MemoryShares::of(&config).window, Arc::clone(&counters))),
             gates: Arc::new(Gates::new(config.access_list)),
-            disk_judge: DiskJudge::new(),
+            disk_judge,
             config: Arc::new(config),
             counters,
             view,
@@ -295,6 +300,7 @@ async fn start(
         recent_drops: Default::default(),
         upgrade_warning: Default::default(),
         missing_keys: Default::default(),
+        added_seeds: Default::default(),
         changes,
     });
     spawn_tasks(Driver { formed: formed.clone(), gates, sink, undelivered });

@@ -16,6 +16,10 @@ const BACKLOG: i32 = 4096;
 
 /// Binds a non-blocking socket of the operating system.
 pub fn bind_real(address: SocketAddr) -> io::Result<std::net::TcpListener> {
+    bind_beside(address, false)
+}
+
+fn bind_beside(address: SocketAddr, shares_port: bool) -> io::Result<std::net::TcpListener> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
     if address.is_ipv6() {
         // Always use IPv6 only, whatever the system's default. Then `[::]` and `0.0.0.0` can use the same port, and IPv4 clients never
@@ -23,9 +27,15 @@ pub fn bind_real(address: SocketAddr) -> io::Result<std::net::TcpListener> {
         socket.set_only_v6(true)?;
     }
     socket.set_reuse_address(true)?;
+    if shares_port {
+        socket.set_reuse_port(true)?;
+    }
     socket.set_nonblocking(true)?;
     socket.bind(&address.into())?;
     socket.listen(BACKLOG)?;
+    if shares_port {
+        socket.set_reuse_port(false)?;
+    }
     Ok(socket.into())
 }
 
@@ -45,6 +55,15 @@ impl Port {
             None => bind_real(address).map(Self::Real),
             Some(simulator) => simulator.listen(address).map(Self::Simulated),
         }
+    }
+
+    /// Binds an address whose port this process has open already, as when `0.0.0.0:1883` replaces `127.0.0.1:1883`. The sockets in `own`
+    /// share the port only during this call, so a socket of another process still makes it fail.
+    pub fn bind_in_place_of(address: SocketAddr, own: &[&std::net::TcpListener]) -> io::Result<Self> {
+        let share = |shares| own.iter().try_for_each(|socket| SockRef::from(*socket).set_reuse_port(shares));
+        let bound = share(true).and_then(|()| bind_beside(address, true));
+        share(false)?;
+        bound.map(Self::Real)
     }
 
     /// Gives the port to the current runtime.

@@ -146,7 +146,7 @@ impl PublishOnce {
         }
         broker.note_key(keyed, None, &mut self.message);
         let outcome = self.publish(broker, effects);
-        if outcome == PublishOutcome::Published {
+        if outcome.is_published() {
             broker.use_key(keyed);
         }
         outcome
@@ -161,7 +161,7 @@ impl PublishOnce {
         }
         let (key, used) = (self.key, UsedKey { content: self.content, at: broker.cluster.time, user });
         let outcome = self.publish(broker, effects);
-        if outcome == PublishOutcome::Published {
+        if outcome.is_published() {
             broker.store.publish_keys.earlier.insert(key, used);
         }
         outcome
@@ -170,8 +170,12 @@ impl PublishOnce {
     fn publish(mut self, broker: &mut Broker, effects: &mut Effects) -> PublishOutcome {
         self.message.id = broker.naming_era().map(|era| era.of_request(self.requester, self.key));
         let publisher = self.login.map_or(Publisher::Http, |login| Publisher::HttpUser(*login));
-        match broker.publish(publisher, Content::New(self.message), effects) {
-            Ok(_) => PublishOutcome::Published,
+        match broker.admit_message(publisher, Content::New(self.message), effects) {
+            Ok(accepted) => {
+                let receivers = accepted.receiver_count(broker);
+                accepted.publish(broker, effects);
+                PublishOutcome::Published(receivers)
+            }
             Err(refusal) => refusal.limit().map_or(PublishOutcome::Denied, PublishOutcome::Refused),
         }
     }

@@ -9,6 +9,7 @@
 //! A fan-out has three steps: `matching` finds the receivers, `refusal` may reject the message because a queue is full, and `delivering`
 //! sends or queues the copies. A queued copy is either in memory or in the *backlog*, the on-disk part of the receiver's queue.
 
+mod audience;
 mod collecting;
 mod delivering;
 mod filtered_share;

@@ -165,6 +165,11 @@ impl Accepted {
         self.fan_out.as_deref().map_or(0, FanOut::copy_count)
     }
 
+    /// How many receivers will get or keep the message. `None` for a delayed one.
+    pub(crate) fn receiver_count(&self, broker: &Broker) -> Option<u32> {
+        Some(self.fan_out.as_deref()?.receiver_count(broker))
+    }
+
     /// Delivers the message to its receivers.
     pub(crate) fn publish(self, broker: &mut Broker, effects: &mut Effects) -> Custody {
         match self.fan_out {

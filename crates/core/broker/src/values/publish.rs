@@ -85,8 +85,8 @@ impl Publish {
 /// HTTP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum PublishOutcome {
-    /// The message is published.
-    Published,
+    /// The message is published, and so many receivers have got or keep it. `None` for a delayed message, which finds them later.
+    Published(Option<u32>),
     /// The same message was already published with this idempotency key, and is not published again.
     Repeated,
     /// A different message was already published with this idempotency key.
@@ -100,6 +100,12 @@ pub enum PublishOutcome {
 }
 
 impl PublishOutcome {
+    /// Whether this very command has published the message.
+    #[must_use]
+    pub fn is_published(self) -> bool {
+        matches!(self, Self::Published(_))
+    }
+
     /// Whether the message was rejected for a temporary reason, so that a retry may succeed.
     #[must_use]
     pub fn is_temporary(self) -> bool {

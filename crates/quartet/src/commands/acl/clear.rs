@@ -1,6 +1,5 @@
 //! `quartet acl clear`: removes the cluster's ACL, so that clients may publish and receive everything.
 
-use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Args;
@@ -26,24 +25,19 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let (member, reply, list) = super::in_force(&arguments.target).await?;
-    let mut out = anstream::stdout();
     // Skip the change only if the node already serves. A node that waits for its first ACL admits clients only after an empty one is
     // loaded.
     if !list.is_loaded() && member.serving() {
-        writeln!(out, "there is no access list")?;
-        return Ok(ExitCode::SUCCESS);
+        return arguments.target.print(&reply, |_| "there is no access list".to_owned());
     }
-    let Some(entry) = super::replace(&member, &reply, "", arguments.plan).await? else {
-        writeln!(
-            out,
+    let summary = |entry| match entry {
+        None => format!(
             "without its {}, clients could publish and receive everything; nothing is changed",
             super::count_rules(&list)
-        )?;
-        return Ok(ExitCode::SUCCESS);
+        ),
+        Some(entry) => format!(
+            "{WARNING}there is no access list from entry {entry} on: clients may publish and receive everything{WARNING:#}"
+        ),
     };
-    writeln!(
-        out,
-        "{WARNING}there is no access list from entry {entry} on: clients may publish and receive everything{WARNING:#}"
-    )?;
-    Ok(ExitCode::SUCCESS)
+    super::replace(&member, &reply, "", (arguments.plan, arguments.target.output), summary).await
 }

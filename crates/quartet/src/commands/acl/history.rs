@@ -7,7 +7,6 @@ use anyhow::{Context, anyhow};
 use clap::Args;
 use quartet_acl::AccessList;
 use quartet_admin::access::{GetEarlierAccessList, ListAccessHistory};
-use serde_json::json;
 
 use crate::commands::plan::PlanFlags;
 use crate::commands::table::{Align, Cell, Table};
@@ -24,13 +23,10 @@ use crate::commands::target::Target;
 #[command(verbatim_doc_comment)]
 pub(crate) struct History {
     /// Print the ACL that was loaded at this log entry
-    #[arg(value_name = "ENTRY", conflicts_with = "json")]
+    #[arg(value_name = "ENTRY")]
     entry: Option<u64>,
     #[command(flatten)]
     target: Target,
-    /// Print JSON for programs
-    #[arg(long)]
-    json: bool,
 }
 
 /// Roll back to an earlier ACL
@@ -56,25 +52,23 @@ pub(crate) struct Rollback {
 
 impl History {
     pub(super) async fn run(self) -> anyhow::Result<ExitCode> {
-        let text = match self.entry {
-            Some(loaded) => self.target.ask(GetEarlierAccessList { loaded }).await?.text,
-            None => self.listing().await?,
-        };
-        write!(anstream::stdout(), "{text}")?;
-        Ok(ExitCode::SUCCESS)
-    }
-
-    async fn listing(&self) -> anyhow::Result<String> {
+        if let Some(loaded) = self.entry {
+            let earlier = self.target.ask(GetEarlierAccessList { loaded }).await?;
+            if self.target.output.json {
+                return self.target.print(&earlier, |_| String::new());
+            }
+            // A script compares it with the file that was loaded.
+            write!(anstream::stdout(), "{}", earlier.text)?;
+            return Ok(ExitCode::SUCCESS);
+        }
         let history = self.target.ask(ListAccessHistory {}).await?;
         let mut table =
             Table::new(&[("entry", Align::Right), ("in force until", Align::Left), ("lines", Align::Right)]);
         for list in &history.lists {
             table.row(vec![Cell::plain(list.loaded), Cell::plain(&list.until), Cell::plain(list.lines)]);
         }
-        Ok(match (self.json, history.lists.is_empty()) {
-            (true, _) => format!("{:#}\n", json!(history)),
-            (false, true) => "no earlier list is kept\n".to_owned(),
-            (false, false) => table.to_string(),
+        self.target.print(&history, |_| {
+            if table.is_empty() { "no earlier list is kept".to_owned() } else { table.to_string() }
         })
     }
 }

@@ -20,8 +20,8 @@ use crate::commands::target::Target;
 /// is printed with its line and column. Then the changes are printed. The new ACL is in force on all nodes
 /// from the same log entry on.
 ///
-/// If a node's configuration names a file (access.file), the later change wins: that file is loaded
-/// again when it changes.
+/// The ACL has one owner. If that is a node's file (access.file) or a file of `quartet apply`, the command
+/// takes the ACL over and says so.
 ///
 /// Exit codes: 0 the ACL is in force; 1 it has an error, or it was not committed.
 ///
@@ -78,12 +78,13 @@ pub(super) async fn load(
             )?;
         }
     }
-    let mut out = anstream::stdout();
     let rules = super::count_rules(list);
-    write!(out, "{}", difference(&old, list))?;
-    match super::replace(&member, &reply, list.text(), plan).await? {
-        None => writeln!(out, "{rules}; nothing is loaded")?,
-        Some(entry) => writeln!(out, "{rules}, in force from entry {entry}")?,
+    if !target.output.json {
+        write!(anstream::stdout(), "{}", difference(&old, list))?;
     }
-    Ok(ExitCode::SUCCESS)
+    let summary = |entry| match entry {
+        None => format!("{rules}; nothing is loaded"),
+        Some(entry) => format!("{rules}, in force from entry {entry}"),
+    };
+    super::replace(&member, &reply, list.text(), (plan, target.output), summary).await
 }

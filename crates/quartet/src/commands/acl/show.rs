@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use clap::Args;
 
 use crate::commands::style::FAINT;
+use crate::commands::table::escaped;
 use crate::commands::target::Target;
 
 /// Print the ACL in force, as it was loaded
@@ -23,9 +24,18 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let (member, reply, list) = super::in_force(&arguments.target).await?;
-    let about = match list.is_loaded() {
-        true => format!("{}, in force from entry {}", super::count_rules(&list), reply.loaded),
-        false => "there is no access list: clients may publish and receive everything".to_owned(),
+    if arguments.target.output.json {
+        return arguments.target.print(&reply, |_| String::new());
+    }
+    let about = if list.is_loaded() {
+        let owner = if reply.owner.is_empty() {
+            String::new()
+        } else {
+            format!(", owned by {}", escaped(&reply.owner))
+        };
+        format!("{}, in force from entry {}{owner}", super::count_rules(&list), reply.loaded)
+    } else {
+        "there is no access list: clients may publish and receive everything".to_owned()
     };
     writeln!(anstream::stderr(), "{FAINT}{}: {about}{FAINT:#}", member.name)?;
     let mut out = anstream::stdout().lock();

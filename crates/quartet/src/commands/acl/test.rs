@@ -16,6 +16,7 @@ use quartet_broker::{
     Capability, ClientRights, NEWEST_CLUSTER_VERSION, Namespace, QUEUE_PREFIX, queue_named_by,
 };
 use quartet_packet::{Topic, TopicFilter};
+use serde_json::json;
 
 use crate::commands::style::{BAD, GOOD};
 use crate::commands::target::Target;
@@ -145,11 +146,10 @@ pub(crate) async fn run(mut arguments: Arguments) -> anyhow::Result<ExitCode> {
         .filter(|_| has_certificates && decision.allowed && !is_of_queue);
     let is_allowed = decision.allowed && denial.is_none();
     let (word, style) = if is_allowed { ("allowed", GOOD) } else { ("denied", BAD) };
-    writeln!(
-        anstream::stdout(),
-        "{style}{word}{style:#} {}",
-        denial.unwrap_or_else(|| list.reason(decision))
-    )?;
+    let reason = denial.unwrap_or_else(|| list.reason(decision));
+    arguments.target.output.print(&json!({ "allowed": is_allowed, "reason": reason }), |_| {
+        format!("{style}{word}{style:#} {reason}")
+    })?;
     Ok(if is_allowed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 

@@ -57,7 +57,7 @@ fn add(plan: &mut Plan, part: ResourcesPlan) {
 }
 
 /// A changed resource with its value afterwards, under the name that it has now.
-fn result(Change { entry, difference }: &Change, renames: &[Rename]) -> Option<(Kind, Resource)> {
+fn result(Change { entry, difference, .. }: &Change, renames: &[Rename]) -> Option<(Kind, Resource)> {
     let name = match (entry.kind, renames.iter().find(|rename| rename.new == entry.resource.name)) {
         (Kind::Link, Some(_)) => return None,
         (Kind::Limit(Holder::Link), Some(rename)) => &rename.old,

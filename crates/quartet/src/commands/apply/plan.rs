@@ -3,8 +3,11 @@
 use std::collections::BTreeMap;
 use std::collections::{HashMap, HashSet};
 
+use anyhow::Context;
 use quartet_admin::backlog::Holder;
-use quartet_admin::resources::{CompareResources, Difference, GENERATED, Kind, Resource};
+use quartet_admin::resources::{
+    CompareResources, Difference, GENERATED, Kind, NextRights, Resource, SecretChange, UserChange,
+};
 use quartet_broker::MAX_EDITS;
 use quartet_operators::admin::MAXIMUM_SLOW;
 use serde_json::Value;
@@ -34,11 +37,30 @@ pub(super) struct Plan {
 pub(super) struct Change {
     pub(super) entry: Entry,
     pub(super) difference: Difference,
+    /// What it means for the rights and the secret, if the resource is a user.
+    pub(super) user: UserEffect,
+}
+
+#[derive(Default)]
+pub(super) struct UserEffect {
+    pub(super) next_rights: Option<NextRights>,
+    pub(super) is_regrouped: bool,
+    pub(super) needs_secret: bool,
 }
 
 impl Change {
-    pub(super) fn needs_secret(&self) -> bool {
-        self.difference.after["secret"] == GENERATED
+    fn new(entry: Entry, difference: Difference) -> anyhow::Result<Self> {
+        let mut user = UserEffect::default();
+        if entry.kind == Kind::User {
+            let change = UserChange::of(&difference)
+                .context("this version of quartet cannot read the node's users")?;
+            user = UserEffect {
+                next_rights: change.next_rights(&entry.resource.name),
+                is_regrouped: change.is_regrouped(),
+                needs_secret: change.after.is_some_and(|after| after.secret == Some(SecretChange::Generated)),
+            };
+        }
+        Ok(Self { entry, difference, user })
     }
 }
 
@@ -132,7 +154,7 @@ async fn compare(
                 *added += 1;
             }
             earlier.extend(matches!(kind, Kind::Acl | Kind::Setting).then(|| (kind, entry.resource.clone())));
-            plan.changes.push(Change { entry, difference });
+            plan.changes.push(Change::new(entry, difference)?);
         }
     }
     Ok(plan)

@@ -43,7 +43,7 @@ pub(super) fn find(changes: &mut Vec<Change>) -> Vec<Rename> {
         let Some(past) = changes.iter().position(is_its_past).map(|at| changes.remove(at)) else { continue };
         let old = past.entry.resource.name;
         if let Some(at) = position(changes, Kind::Link, &new) {
-            let Change { entry, difference } = &mut changes[at];
+            let Change { entry, difference, .. } = &mut changes[at];
             difference.before = past.difference.before;
             if entry.resource.value["paused"].is_null() {
                 difference.after["paused"] = difference.before["paused"].clone();

@@ -4,9 +4,7 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use anyhow::bail;
-use quartet_admin::resources::{
-    Attempt, Difference, Kind, NextRights, StageUsers, SwitchResources, UNFINISHED,
-};
+use quartet_admin::resources::{Attempt, Kind, NextRights, StageUsers, SwitchResources};
 use quartet_broker::MAX_EDITS;
 use serde::Serialize;
 
@@ -34,12 +32,11 @@ pub(super) fn divide(changes: &[Change]) -> Division {
         .filter_map(|Change { entry, .. }| tenant_of(entry.kind, &entry.resource.name, &entry.resource.value))
         .collect();
     let (mut bytes, mut tenants, mut left_over) = (0, needed.len(), 0);
-    let is_carried = |Change { entry, difference }: &Change| {
-        let is_tenant = entry.kind == Kind::Tenant;
-        if entry.kind == Kind::User || is_tenant && entry.resource.value.is_null() {
+    let is_carried = |Change { entry, difference, .. }: &Change| {
+        if !entry.kind.is_switched(&entry.resource) {
             return false;
         }
-        if is_tenant && !needed.contains(entry.resource.name.as_str()) {
+        if entry.kind == Kind::Tenant && !needed.contains(entry.resource.name.as_str()) {
             tenants += 1;
             if tenants > MAX_EDITS {
                 // A new tenant has no traffic yet.
@@ -52,30 +49,6 @@ pub(super) fn divide(changes: &[Change]) -> Division {
         bytes <= LARGEST
     };
     Division { is_carried: changes.iter().map(is_carried).collect(), left_over }
-}
-
-/// The rights to stage for a change, if it is a user's and changes them.
-pub(super) fn next_rights(
-    Change { entry, difference: Difference { before, after, .. } }: &Change,
-) -> Option<NextRights> {
-    let moves = before["tenant"] != after["tenant"];
-    // Until a new user is written, nothing would confine its groups to its tenant.
-    if entry.kind != Kind::User || before.is_null() && moves {
-        return None;
-    }
-    let is_barred = !before.is_null()
-        && (after.is_null() || moves || before["disabled"].is_null() && !after["disabled"].is_null());
-    let loses_secret = !before.is_null()
-        && before["no_secret"].is_null()
-        && (after["secret"] == "new" || after["no_secret"] == true);
-    (is_barred || loses_secret || before["groups"] != after["groups"] || after[UNFINISHED] == true).then(
-        || NextRights {
-            name: entry.resource.name.clone(),
-            groups: serde_json::from_value(after["groups"].clone()).unwrap_or_default(),
-            is_barred,
-            loses_secret,
-        },
-    )
 }
 
 /// Stages the users, and switches. Returns warnings.

@@ -1,14 +1,11 @@
 //! `quartet backlog limit`, `limits` and `reset`: set, list and remove the queue limits of single users, sessions, links and work queues.
 
-use std::io::Write;
-
 use anyhow::anyhow;
 use clap::Args;
 use quartet_admin::backlog::{
     ChangeQueueRule, Holder, ListQueueRules, QueueRule, RemoveQueueRule, RuleValues,
 };
 use quartet_admin::{Error, Operation, name_of};
-use serde_json::{Value, json};
 
 use crate::commands::plan::PlanFlags;
 use crate::commands::table::{Align, Cell, Table};
@@ -39,7 +36,7 @@ pub(crate) struct Change {
     plan: PlanFlags,
 
     #[command(flatten)]
-    flags: Flags,
+    target: Target,
 }
 
 /// List the limits that are set for individual users, sessions and links
@@ -54,7 +51,7 @@ pub(crate) struct Change {
 #[command(verbatim_doc_comment)]
 pub(crate) struct List {
     #[command(flatten)]
-    flags: Flags,
+    target: Target,
 }
 
 /// Remove all limits of one user, session or link, so that the cluster settings apply to it
@@ -71,7 +68,7 @@ pub(crate) struct Remove {
     #[command(flatten)]
     plan: PlanFlags,
     #[command(flatten)]
-    flags: Flags,
+    target: Target,
 }
 
 #[derive(Args, Debug)]
@@ -114,34 +111,29 @@ struct Values {
     when_full: Option<String>,
 }
 
-#[derive(Args, Debug)]
-struct Flags {
-    #[command(flatten)]
-    target: Target,
-
-    /// Print JSON for programs
-    #[arg(long)]
-    json: bool,
-}
-
-pub(super) async fn change(Change { whose, values, plan, flags }: Change) -> anyhow::Result<()> {
-    let ((holder, name), Values { messages, bytes, age, when_full }) = (whose.named(), values);
-    let body = RuleValues { messages, bytes, age, when_full, rate: None };
-    let rule = plan.show(flags.ask(plan.of(ChangeQueueRule { holder, name, body })).await?, flags.json)?;
-    flags.print(&json!(rule), &table(&[rule]))
-}
-
-pub(super) async fn list(List { flags }: List) -> anyhow::Result<()> {
-    let rules = flags.ask(ListQueueRules {}).await?;
-    let none =
-        "no user, session or link has limits of its own; quartet settings shows those of the cluster\n";
-    flags.print(&json!(rules), &if rules.limits.is_empty() { none.to_owned() } else { table(&rules.limits) })
-}
-
-pub(super) async fn remove(Remove { whose, plan, flags }: Remove) -> anyhow::Result<()> {
+pub(super) async fn change(Change { whose, values, plan, target }: Change) -> anyhow::Result<()> {
     let (holder, name) = whose.named();
-    let rule = plan.show(flags.ask(plan.of(RemoveQueueRule { holder, name })).await?, flags.json)?;
-    flags.print(&json!(rule), &format!("the limits of the {} {:?} are removed\n", name_of(holder), rule.name))
+    let Values { messages, bytes, age, when_full } = values;
+    let body = RuleValues { messages, bytes, age, when_full, rate: None };
+    let rule =
+        plan.show(ask(&target, plan.of(ChangeQueueRule { holder, name, body })).await?, target.output)?;
+    Ok(target.output.print(&rule, |rule| table(std::slice::from_ref(rule)))?)
+}
+
+pub(super) async fn list(List { target }: List) -> anyhow::Result<()> {
+    let rules = ask(&target, ListQueueRules {}).await?;
+    let none = "no user, session or link has limits of its own; quartet settings shows those of the cluster";
+    Ok(target.output.print(&rules, |rules| {
+        if rules.limits.is_empty() { none.to_owned() } else { table(&rules.limits) }
+    })?)
+}
+
+pub(super) async fn remove(Remove { whose, plan, target }: Remove) -> anyhow::Result<()> {
+    let (holder, name) = whose.named();
+    let rule = plan.show(ask(&target, plan.of(RemoveQueueRule { holder, name })).await?, target.output)?;
+    Ok(target
+        .output
+        .print(&rule, |rule| format!("the limits of the {} {:?} are removed", name_of(holder), rule.name))?)
 }
 
 impl Whose {
@@ -157,19 +149,12 @@ impl Whose {
     }
 }
 
-impl Flags {
-    async fn ask<O: Operation>(&self, request: O) -> anyhow::Result<O::Answer> {
-        let member = self.target.newest().await?;
-        member.address.ask(request).await.map_err(|error| match error {
-            Error::Declined(why) => anyhow!(why),
-            _ => member.describe(error),
-        })
-    }
-
-    fn print(&self, json: &Value, for_people: &str) -> anyhow::Result<()> {
-        let text = if self.json { &format!("{json:#}\n") } else { for_people };
-        Ok(write!(anstream::stdout(), "{text}")?)
-    }
+async fn ask<O: Operation>(target: &Target, request: O) -> anyhow::Result<O::Answer> {
+    let member = target.newest().await?;
+    member.address.ask(request).await.map_err(|error| match error {
+        Error::Declined(why) => anyhow!(why),
+        _ => member.describe(error),
+    })
 }
 
 fn table(rules: &[QueueRule]) -> String {

@@ -1,10 +1,7 @@
 //! `quartet backlog show`: prints the disk usage of queued messages, and the longest queues.
 
-use std::io::Write;
-
 use clap::Args;
 use quartet_admin::backlog::GetBacklog;
-use serde_json::json;
 
 use super::describe;
 use crate::commands::target::Target;
@@ -31,14 +28,9 @@ use crate::commands::target::Target;
 pub(crate) struct Arguments {
     #[command(flatten)]
     target: Target,
-
-    /// Print JSON for programs
-    #[arg(long)]
-    json: bool,
 }
 
 pub(super) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let backlog = arguments.target.newest().await?.ask(GetBacklog {}).await?;
-    let text = if arguments.json { format!("{:#}\n", json!(backlog)) } else { describe::details(&backlog) };
-    Ok(write!(anstream::stdout(), "{text}")?)
+    Ok(arguments.target.output.print(&backlog, describe::details)?)
 }

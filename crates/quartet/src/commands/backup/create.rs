@@ -62,14 +62,10 @@ pub(crate) struct Arguments {
     keep: Option<u16>,
     #[command(flatten)]
     target: Target,
-
-    /// Print the summary as JSON, for programs
-    #[arg(long)]
-    json: bool,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
-    let Arguments { file, keep, target, json } = arguments;
+    let Arguments { file, keep, target } = arguments;
     let series = keep.map(|keep| BackupSeries::open(&file, keep)).transpose()?;
     let file = series.as_ref().map_or(file, BackupSeries::next_file);
     let node = &wait_for_node(&target).await?;
@@ -86,7 +82,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         }
         confirm(node, &contents).await;
         // The summary goes to stderr, because stdout carries the backup.
-        write!(anstream::stderr(), "{}", describe::summary(&contents, json))?;
+        write!(anstream::stderr(), "{}", describe::summary(&contents, target.output))?;
         return Ok(ExitCode::SUCCESS);
     }
     let storing = async {
@@ -105,7 +101,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     };
     confirm(node, &contents).await;
     series.iter().try_for_each(|series| series.prune(&file))?;
-    write!(anstream::stdout(), "{}", describe::summary(&contents, json))?;
+    write!(anstream::stdout(), "{}", describe::summary(&contents, target.output))?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -5,10 +5,11 @@ use quartet_units::words;
 use serde_json::{Value, json};
 
 use crate::commands::calendar;
+use crate::commands::output::Output;
 use crate::commands::table::escaped;
 
-pub(super) fn summary(contents: &BackupContents, json: bool) -> String {
-    if json { format!("{:#}\n", to_json(contents)) } else { text(contents) }
+pub(super) fn summary(contents: &BackupContents, output: Output) -> String {
+    if output.json { format!("{:#}\n", to_json(contents)) } else { text(contents) }
 }
 
 /// Formats the summary of a backup for people, with one line for each fact.

@@ -1,14 +1,16 @@
 //! `quartet backup restore`: creates the first node of a new cluster from a backup.
 
-use std::io::Write;
+use std::fmt::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
 use quartet_configuration::{Config, Overrides};
 use quartet_replica::RestoredCluster;
+use serde_json::json;
 
 use super::{describe, show};
+use crate::commands::output::Output;
 use crate::commands::ownership;
 
 /// Create a new cluster from a backup, on a stopped node with an empty data directory
@@ -32,6 +34,9 @@ pub(crate) struct Arguments {
     /// Configuration file of the first node of the new cluster
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
+
+    #[command(flatten)]
+    output: Output,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
@@ -40,7 +45,13 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let backup = show::open(&arguments.file)?;
     let RestoredCluster { identity, contents, awaited, left_out } =
         quartet_replica::restore(&config, backup).await?;
-    let mut out = anstream::stdout();
+    let answer = json!({
+        "backup": describe::to_json(&contents),
+        "cluster_id": format!("{:032x}", identity.cluster_id),
+        "awaited": awaited,
+        "left_out": Vec::from_iter(left_out.iter().map(|member| &member.name)),
+    });
+    let mut out = String::new();
     write!(out, "{}", describe::text(&contents))?;
     writeln!(out, "this is {identity} now")?;
     match awaited.as_slice() {
@@ -59,5 +70,6 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
             member.command()
         )?;
     }
+    arguments.output.print(&answer, |_| out)?;
     Ok(ExitCode::SUCCESS)
 }

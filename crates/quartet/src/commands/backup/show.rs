@@ -11,6 +11,7 @@ use quartet_replica::{BackupContents, BackupExaminer};
 
 use super::progress::{expect_bytes, progress_bar};
 use super::{STANDARD, describe};
+use crate::commands::output::Output;
 
 /// Check a backup, and print what is in it
 ///
@@ -25,16 +26,15 @@ pub(crate) struct Arguments {
     #[arg(value_name = "FILE")]
     file: PathBuf,
 
-    /// Print JSON for programs
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: Output,
 }
 
 /// The size of the read buffer in bytes.
 const READ: usize = 1 << 20;
 
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
-    write!(anstream::stdout(), "{}", describe::summary(&examine(&arguments.file)?, arguments.json))?;
+    write!(anstream::stdout(), "{}", describe::summary(&examine(&arguments.file)?, arguments.output))?;
     Ok(ExitCode::SUCCESS)
 }
 

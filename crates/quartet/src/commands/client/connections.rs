@@ -32,23 +32,18 @@ pub(crate) struct Arguments {
 
     #[command(flatten)]
     target: Target,
-
-    /// Print JSON for programs, one object for each page
-    #[arg(long)]
-    json: bool,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let request =
         ConnectionsHere { address: arguments.text, slow: arguments.slow, ..ConnectionsHere::default() };
-    print(&arguments.target, request, arguments.json, table).await
+    print(&arguments.target, request, table).await
 }
 
 /// Asks all nodes, and prints all pages.
 pub(super) async fn print(
     target: &Target,
     request: ConnectionsHere,
-    as_json: bool,
     table: fn(&Connections) -> Table,
 ) -> anyhow::Result<ExitCode> {
     let members = target.members().await?;
@@ -61,7 +56,7 @@ pub(super) async fn print(
         }
         Ok(page)
     };
-    pages::print(ask, as_json, table).await?;
+    pages::print(ask, target.output, table).await?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -1,6 +1,5 @@
 //! `quartet client delete`: deletes a client's session with its subscriptions and queued messages.
 
-use std::io::Write;
 use std::process::ExitCode;
 
 use anyhow::bail;
@@ -37,9 +36,9 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let Arguments { client_id, plan, target } = arguments;
-    if !plan.ask(&target, EndSession { client_id: client_id.clone() }, false).await?.ended {
+    let answer = plan.ask(&target, EndSession { client_id: client_id.clone() }).await?;
+    if !answer.ended {
         bail!("there is no session {client_id:?}");
     }
-    writeln!(anstream::stdout(), "the session {client_id:?} has ended")?;
-    Ok(ExitCode::SUCCESS)
+    target.print(&answer, |_| format!("the session {client_id:?} has ended"))
 }

@@ -31,10 +31,6 @@ pub(crate) struct Arguments {
 
     #[command(flatten)]
     target: Target,
-
-    /// Print JSON for programs, one object for each page
-    #[arg(long)]
-    json: bool,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
@@ -43,7 +39,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         let (client_id, from) = (arguments.client_id.clone(), from.parse().unwrap_or(0));
         member.ask(ListHandshakes { client_id, from, limit: 0 }).await
     };
-    pages::print(ask, arguments.json, table).await?;
+    pages::print(ask, arguments.target.output, table).await?;
     Ok(ExitCode::SUCCESS)
 }
 

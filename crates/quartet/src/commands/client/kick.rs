@@ -1,6 +1,5 @@
 //! `quartet client kick`: closes a client's connection, on whichever node it is.
 
-use std::io::Write;
 use std::process::ExitCode;
 
 use anyhow::bail;
@@ -38,13 +37,12 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let members = target.members().await?;
     let reply = plan.show(
         members::newest_of(&members)?.ask(plan.of(KickHere { client_id: client_id.clone() })).await?,
-        false,
+        target.output,
     )?;
     let nodes: Vec<_> = members.iter().map(|member| (member.name.clone(), member.address.clone())).collect();
     let reply = everywhere::kick(&nodes, &client_id, reply).await?;
     if reply.closed {
-        writeln!(anstream::stdout(), "{client_id:?} is disconnected from {}", reply.node())?;
-        return Ok(ExitCode::SUCCESS);
+        return target.print(&reply, |reply| format!("{client_id:?} is disconnected from {}", reply.node()));
     }
     if reply.node.is_none() {
         bail!("{client_id:?} is not connected");

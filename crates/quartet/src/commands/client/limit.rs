@@ -6,7 +6,7 @@ use clap::{ArgGroup, Args};
 use quartet_admin::backlog::{ChangeQueueRule, Holder, RuleValues};
 
 use crate::commands::plan::PlanFlags;
-use crate::commands::stream::Shown;
+use crate::commands::target::Target;
 
 /// Limit how fast one client, or each client of one user, may publish
 ///
@@ -39,11 +39,11 @@ pub(crate) struct Arguments {
     plan: PlanFlags,
 
     #[command(flatten)]
-    shown: Shown,
+    target: Target,
 }
 
 pub(crate) async fn run(
-    Arguments { client_id, user, rate, plan, shown }: Arguments,
+    Arguments { client_id, user, rate, plan, target }: Arguments,
 ) -> anyhow::Result<ExitCode> {
     let (holder, who) = if user.is_some() {
         (Holder::User, "each connection of the user")
@@ -52,8 +52,8 @@ pub(crate) async fn run(
     };
     let name = user.or(client_id).unwrap_or_default();
     let body = RuleValues { rate: Some(rate), ..RuleValues::default() };
-    let rule = shown.change(plan, ChangeQueueRule { holder, name, body }).await?;
-    shown.print(&rule, |rule| match &rule.values.rate {
+    let rule = plan.ask(&target, ChangeQueueRule { holder, name, body }).await?;
+    target.print(&rule, |rule| match &rule.values.rate {
         Some(rate) => format!("{who} {:?} may publish {rate} messages per second", rule.name),
         None => format!("{who} {:?} has no rate of its own", rule.name),
     })

@@ -52,10 +52,6 @@ pub(crate) struct Arguments {
     /// List only the top 50 clients by this measure
     #[arg(long, value_name = "BY")]
     sort: Option<Sort>,
-
-    /// Print JSON for programs, one object for each page
-    #[arg(long)]
-    json: bool,
 }
 
 impl Arguments {
@@ -130,7 +126,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         );
         Ok(page)
     };
-    pages::print(ask, arguments.json, table).await?;
+    pages::print(ask, arguments.target.output, table).await?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -141,7 +137,7 @@ async fn list_busiest(arguments: Arguments, sort: Busiest) -> anyhow::Result<Exi
         "a list by rate has all connections; leave out --search, --offline-for and --old-secret"
     );
     let request = ConnectionsHere { sort: sort.into(), limit: RANKED.into(), ..ConnectionsHere::default() };
-    connections::print(&arguments.target, request, arguments.json, traffic_table).await
+    connections::print(&arguments.target, request, traffic_table).await
 }
 
 fn traffic_table(page: &Connections) -> Table {

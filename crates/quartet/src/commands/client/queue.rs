@@ -27,7 +27,7 @@ const PREVIEW: usize = 60;
 ///   quartet client queue alice
 ///   quartet client queue alice --limit 1000 --json
 #[derive(Args, Debug)]
-#[command(verbatim_doc_comment)]
+#[command(verbatim_doc_comment, mut_arg("json", |flag| flag.help("Print only JSON on standard output, one object for each page, with whole payloads")))]
 pub(crate) struct Arguments {
     /// Client id
     #[arg(value_name = "CLIENT_ID")]
@@ -43,14 +43,11 @@ pub(crate) struct Arguments {
 
     #[command(flatten)]
     target: Target,
-
-    /// Print JSON for programs, one object for each page, with whole payloads
-    #[arg(long)]
-    json: bool,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
-    let Arguments { client_id, from, mut limit, target, json } = arguments;
+    let Arguments { client_id, from, mut limit, target } = arguments;
+    let json = target.output.json;
     let (mut member, mut out) = (AnyMember::of(&target).await?, anstream::stdout());
     let (mut next, mut total, mut replays, mut rows) = (Some(from), 0, 0, RowBuffer::default());
     while let Some(from) = next.filter(|_| limit > 0) {

@@ -1,7 +1,6 @@
 //! `quartet client show`: prints a client's session, with its connection, subscriptions, queue and open handshakes.
 
 use std::fmt::Write as _;
-use std::io::Write as _;
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
@@ -10,7 +9,6 @@ use quartet_admin::sessions::{FindSession, Session, SessionState, Share, Step, W
 use quartet_broker::Undelivered;
 use quartet_operators::waiting::{line_in_words, wait_in_words};
 use quartet_units::words;
-use serde_json::json;
 
 use crate::commands::backlog::describe;
 use crate::commands::style::{FAINT, STRONG, WARNING};
@@ -35,10 +33,6 @@ pub(crate) struct Arguments {
 
     #[command(flatten)]
     target: Target,
-
-    /// Print JSON for programs
-    #[arg(long)]
-    json: bool,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
@@ -57,13 +51,8 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
             reply.applied
         );
     };
-    let mut out = anstream::stdout().lock();
-    if arguments.json {
-        writeln!(out, "{:#}", json!(Session { applied: reply.applied, state }))?;
-    } else {
-        out.write_all(text(&state)?.as_bytes())?;
-    }
-    Ok(ExitCode::SUCCESS)
+    let text = text(&state)?;
+    arguments.target.print(&Session { applied: reply.applied, state }, |_| text)
 }
 
 fn version(level: u32) -> &'static str {
@@ -298,6 +287,7 @@ fn left_out(text: &mut String, count: u64) -> std::fmt::Result {
 mod tests {
     use super::*;
     use quartet_admin::sessions::{Connection, Handshake, Presence, Queue, Subscription};
+    use serde_json::json;
 
     fn session() -> SessionState {
         SessionState {

@@ -6,7 +6,7 @@ use clap::Args;
 use quartet_admin::session_changes::{AddSubscription, NewSubscription, RemoveSubscription};
 
 use crate::commands::plan::PlanFlags;
-use crate::commands::stream::Shown;
+use crate::commands::target::Target;
 
 /// Add a subscription to a client's session, as if the client had asked for it
 ///
@@ -57,22 +57,22 @@ struct Subscription {
     plan: PlanFlags,
 
     #[command(flatten)]
-    shown: Shown,
+    target: Target,
 }
 
 pub(crate) async fn add(Add { subscription, qos }: Add) -> anyhow::Result<ExitCode> {
-    let Subscription { client_id, filter, plan, shown } = subscription;
+    let Subscription { client_id, filter, plan, target } = subscription;
     let added =
-        shown.change(plan, AddSubscription { client_id, body: NewSubscription { filter, qos } }).await?;
-    shown.print(&added, |added| {
+        plan.ask(&target, AddSubscription { client_id, body: NewSubscription { filter, qos } }).await?;
+    target.print(&added, |added| {
         format!("{:?} is subscribed to {:?} at QoS {qos}", added.client_id, added.filter)
     })
 }
 
 pub(crate) async fn remove(Remove { subscription }: Remove) -> anyhow::Result<ExitCode> {
-    let Subscription { client_id, filter, plan, shown } = subscription;
-    let removed = shown.change(plan, RemoveSubscription { client_id, filter }).await?;
-    shown.print(&removed, |removed| {
+    let Subscription { client_id, filter, plan, target } = subscription;
+    let removed = plan.ask(&target, RemoveSubscription { client_id, filter }).await?;
+    target.print(&removed, |removed| {
         format!("{:?} is no longer subscribed to {:?}", removed.client_id, removed.filter)
     })
 }

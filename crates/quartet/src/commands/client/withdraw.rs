@@ -7,7 +7,7 @@ use quartet_admin::session_changes::{WithdrawMessages, Withdrawn};
 use quartet_units::words;
 
 use crate::commands::plan::PlanFlags;
-use crate::commands::stream::Shown;
+use crate::commands::target::Target;
 
 /// Delete waiting messages from a client's queue, so that it never gets them
 ///
@@ -47,14 +47,14 @@ pub(crate) struct Arguments {
     plan: PlanFlags,
 
     #[command(flatten)]
-    shown: Shown,
+    target: Target,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
-    let Arguments { client_id, position, last_position, seen, all, plan, shown } = arguments;
+    let Arguments { client_id, position, last_position, seen, all, plan, target } = arguments;
     let answer =
-        shown.change(plan, WithdrawMessages { client_id, position, last_position, all, seen }).await?;
-    shown.write(&answer, |Withdrawn { withdrawn, too_late, .. }| {
+        plan.ask(&target, WithdrawMessages { client_id, position, last_position, all, seen }).await?;
+    target.output.print(&answer, |Withdrawn { withdrawn, too_late, .. }| {
         let done = format!("{} withdrawn", words::count(*withdrawn, "message"));
         if *too_late == 0 {
             done

@@ -1,11 +1,11 @@
 //! `quartet cluster add`: adds a node to a running cluster, and waits until it serves clients.
 
-use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Args;
 use quartet_admin::membership::NewMember;
 use quartet_units::{Span, parse_span};
+use serde_json::json;
 
 use super::change::{change_with_node, until_serves};
 use crate::commands::target::Target;
@@ -49,15 +49,14 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let Arguments { name, at, learner, timeout, target } = arguments;
     let change = NewMember { name: name.clone(), address: at, learner };
     let reply = change_with_node(&target, change, timeout).await?;
-    let mut out = anstream::stdout();
-    writeln!(out, "{name} is a member (node id {}) and catches up", reply.node_id)?;
-    match until_serves(&target, &name, !learner, timeout).await? {
-        true => writeln!(
-            out,
-            "{name} serves clients{}",
-            if learner { " as a learner" } else { " and has a vote" }
-        )?,
-        false => writeln!(out, "{name} stands by")?,
-    }
-    Ok(ExitCode::SUCCESS)
+    target.output.say(&format!("{name} is a member (node id {}) and catches up", reply.node_id))?;
+    let is_serving = until_serves(&target, &name, !learner, timeout).await?;
+    let state = match (is_serving, learner) {
+        (true, true) => "serves clients as a learner",
+        (true, false) => "serves clients and has a vote",
+        (false, _) => "stands by",
+    };
+    let answer =
+        json!({ "node": name, "node_id": reply.node_id, "serving": is_serving, "warnings": reply.warnings });
+    target.print(&answer, |_| format!("{name} {state}"))
 }

@@ -1,13 +1,15 @@
 //! `quartet cluster recover`: makes a new one-node cluster from a stopped node's disk, after a majority of the disks is lost.
 
-use std::io::Write;
+use std::fmt::Write;
 use std::process::ExitCode;
 
 use clap::Args;
 use quartet_configuration::{Config, Overrides};
 use quartet_replica::{DiskSummary, LostMessages};
+use serde_json::json;
 
 use crate::commands::config_file::ConfigFile;
+use crate::commands::output::Output;
 use crate::commands::style::WARNING;
 use crate::commands::{calendar, ownership};
 
@@ -35,12 +37,15 @@ pub(crate) struct Arguments {
     /// Recover, and accept that everything that is not on this disk is lost
     #[arg(long)]
     accept_loss: bool,
+
+    #[command(flatten)]
+    output: Output,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let config = Config::load(&arguments.config.path()?, Overrides::of_process(&[]))?.for_node().replica;
     ownership::check(&config.data_dir)?;
-    let mut out = anstream::stdout();
+    let mut out = String::new();
     if !arguments.accept_loss {
         let remains = quartet_replica::summarise_disk(&config).await?;
         write!(out, "{}", describe(&remains))?;
@@ -49,6 +54,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
             "{WARNING}nothing was changed: compare this disk with the others that are left, and recover from the one with \
              the highest term and entry, with --accept-loss{WARNING:#}"
         )?;
+        arguments.output.print(&json!({ "recovered": false, "disk": to_json(&remains) }), |_| out)?;
         return Ok(ExitCode::from(1));
     }
     let recovered = quartet_replica::recover(&config).await?;
@@ -60,7 +66,28 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
          quartet cluster add NAME HOST:PORT"
     )?;
     writeln!(out, "when the cluster is well, delete the old files in {}", recovered.aside.display())?;
+    let answer = json!({
+        "recovered": true,
+        "disk": to_json(&recovered.disk),
+        "cluster_id": format!("{:032x}", recovered.identity.cluster_id),
+        "old_files": recovered.aside.display().to_string(),
+    });
+    arguments.output.print(&answer, |_| out)?;
     Ok(ExitCode::SUCCESS)
+}
+
+fn to_json(disk: &DiskSummary) -> serde_json::Value {
+    json!({
+        "cluster_id": format!("{:032x}", disk.identity.cluster_id),
+        "term": disk.last.0,
+        "index": disk.last.1.0,
+        "age_milliseconds": disk.age.as_millis() as u64,
+        "members": Vec::from_iter(disk.members.iter().map(|(node, name)| json!({ "node_id": node.0, "name": name }))),
+        "sessions": disk.sessions,
+        "queued_messages": disk.queued_messages,
+        "damaged_messages": disk.lost.numbers.len(),
+        "is_seed": disk.is_seed,
+    })
 }
 
 fn describe(remains: &DiskSummary) -> String {

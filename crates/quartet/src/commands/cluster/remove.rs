@@ -1,10 +1,10 @@
 //! `quartet cluster remove`: permanently removes a node from the cluster. A leader first hands over its leadership.
 
-use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Args;
 use quartet_admin::membership::{RemoveMember, TransferLeader};
+use serde_json::json;
 
 use super::change::{change_members, leader};
 use crate::commands::target::Target;
@@ -38,14 +38,13 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let Arguments { name, force, target } = arguments;
-    let mut out = anstream::stdout();
     let members = target.members().await?;
     let voters = members.iter().filter(|member| member.voter).count();
     if voters > 1 && leader(&members).is_some_and(|(leader, _)| leader.name == name) {
         change_members(&target, TransferLeader { name: String::new() }).await?;
-        writeln!(out, "{name} has handed over the leadership")?;
+        target.output.say(&format!("{name} has handed over the leadership"))?;
     }
     let reply = change_members(&target, RemoveMember { name: name.clone(), force }).await?;
-    writeln!(out, "{name} (node id {}) is removed", reply.node_id)?;
-    Ok(ExitCode::SUCCESS)
+    let answer = json!({ "node": name, "node_id": reply.node_id, "warnings": reply.warnings });
+    target.print(&answer, |_| format!("{name} (node id {}) is removed", reply.node_id))
 }

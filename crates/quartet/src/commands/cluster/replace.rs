@@ -1,11 +1,11 @@
 //! `quartet cluster replace`: gives a node whose disk is lost a new Raft id, and waits until it serves clients.
 
-use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Args;
 use quartet_admin::membership::ReplaceMember;
 use quartet_units::{Span, parse_span};
+use serde_json::json;
 
 use super::change::{change_with_node, until_serves};
 use crate::commands::target::Target;
@@ -50,11 +50,9 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let voter = before.iter().any(|member| member.name == name && member.voter);
     let change = ReplaceMember { name: name.clone(), address: at.unwrap_or_default(), force };
     let reply = change_with_node(&target, change, timeout).await?;
-    let mut out = anstream::stdout();
-    writeln!(out, "{name} is node id {} now and catches up", reply.node_id)?;
-    match until_serves(&target, &name, voter, timeout).await? {
-        true => writeln!(out, "{name} serves clients")?,
-        false => writeln!(out, "{name} stands by")?,
-    }
-    Ok(ExitCode::SUCCESS)
+    target.output.say(&format!("{name} is node id {} now and catches up", reply.node_id))?;
+    let is_serving = until_serves(&target, &name, voter, timeout).await?;
+    let answer =
+        json!({ "node": name, "node_id": reply.node_id, "serving": is_serving, "warnings": reply.warnings });
+    target.print(&answer, |_| format!("{name} {}", if is_serving { "serves clients" } else { "stands by" }))
 }

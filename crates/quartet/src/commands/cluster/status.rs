@@ -53,10 +53,6 @@ pub(crate) struct Arguments {
     #[command(flatten)]
     target: Target,
 
-    /// Print JSON for programs
-    #[arg(long)]
-    json: bool,
-
     /// Also list the alarms of the last days, with their times
     #[arg(long)]
     history: bool,
@@ -71,7 +67,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let health = Health::of(&members);
     let history = if arguments.history { alarm_history::ask(&members).await } else { None };
     let mut out = anstream::stdout().lock();
-    if arguments.json {
+    if arguments.target.output.json {
         let mut status = json!(overview(&members, &health));
         if arguments.history {
             status["history"] = json!(history);

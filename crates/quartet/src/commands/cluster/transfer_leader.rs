@@ -1,10 +1,10 @@
 //! `quartet cluster transfer-leader`: hands the Raft leadership to another node.
 
-use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Args;
 use quartet_admin::membership::TransferLeader;
+use serde_json::json;
 
 use super::change::change_members;
 use crate::commands::target::Target;
@@ -38,6 +38,5 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         .iter()
         .find(|member| member.status.as_ref().is_ok_and(|status| status.node_id == reply.node_id));
     let name = leads.map_or_else(|| format!("node id {}", reply.node_id), |member| member.name.clone());
-    writeln!(anstream::stdout(), "{name} leads")?;
-    Ok(ExitCode::SUCCESS)
+    target.print(&json!({ "node": name, "node_id": reply.node_id }), |_| format!("{name} leads"))
 }

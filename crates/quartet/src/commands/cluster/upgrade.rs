@@ -1,12 +1,12 @@
 //! `quartet cluster upgrade`: activates the newest cluster version now, if all nodes support it.
 
-use std::io::Write;
 use std::process::ExitCode;
 
 use anyhow::bail;
 use clap::Args;
 use quartet_admin::membership::Upgrade;
 use quartet_broker::FLOOR_CLUSTER_VERSION;
+use serde_json::json;
 
 use super::change::ask_leader;
 use super::cluster_version::ClusterVersion;
@@ -54,9 +54,9 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     }
     let reply = ask_leader(&target, Upgrade { force: arguments.force }).await?;
     let already = if reply.changed { "" } else { " already" };
-    writeln!(anstream::stdout(), "behaviour {} is in force{already}", reply.cluster_version)?;
-    for change in &reply.migrated {
-        writeln!(anstream::stdout(), "  {change}")?;
-    }
-    Ok(ExitCode::SUCCESS)
+    let mut lines = vec![format!("behaviour {} is in force{already}", reply.cluster_version)];
+    lines.extend(reply.migrated.iter().map(|change| format!("  {change}")));
+    let answer =
+        json!({ "behaviour": reply.cluster_version, "changed": reply.changed, "migrated": reply.migrated });
+    target.print(&answer, |_| lines.join("\n"))
 }

@@ -1,13 +1,13 @@
 //! `quartet cluster wait`: blocks until all nodes serve clients, or until one can stop.
 
 use std::collections::BTreeSet;
-use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
 use quartet_admin::members::{self, Member, Tally};
 use quartet_units::{Span, parse_span};
+use serde_json::json;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::commands::target::Target;
@@ -60,8 +60,12 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
             };
             match verdict {
                 Ok(said) => {
-                    writeln!(anstream::stdout(), "{said}")?;
-                    return Ok(ExitCode::SUCCESS);
+                    let serving = Vec::from_iter(
+                        members.iter().filter(|member| member.serving()).map(|member| &member.name),
+                    );
+                    return arguments
+                        .target
+                        .print(&json!({ "serving": serving, "can_stop": arguments.can_stop }), |_| said);
                 }
                 Err(why) => obstacle = why,
             }

@@ -49,8 +49,8 @@ pub(crate) struct Arguments {
     link: NamedLink,
 }
 
-/// Adds the link, waits for the result of its first connection attempt, and returns the text to print.
-pub(super) async fn run(arguments: Arguments) -> anyhow::Result<String> {
+/// Adds the link, waits for the result of its first connection attempt, and prints that.
+pub(super) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let named = arguments.link;
     let definition = arguments.definition.checked(&named.name)?.to_json();
     let reply = named
@@ -63,8 +63,8 @@ pub(super) async fn run(arguments: Arguments) -> anyhow::Result<String> {
     first_attempt(&named, reply).await
 }
 
-pub(super) async fn first_attempt(named: &NamedLink, reply: ChangedLink) -> anyhow::Result<String> {
-    let (mut link, began, members) = (reply.link, Instant::now(), named.flags.target.members().await?);
+pub(super) async fn first_attempt(named: &NamedLink, reply: ChangedLink) -> anyhow::Result<()> {
+    let (mut link, began, members) = (reply.link, Instant::now(), named.target.members().await?);
     while matches!(link.state(), LinkState::Starting | LinkState::Unknown) && began.elapsed() < FIRST_ATTEMPT
     {
         tokio::time::sleep(POLL).await;
@@ -87,5 +87,5 @@ pub(super) async fn first_attempt(named: &NamedLink, reply: ChangedLink) -> anyh
         }
     };
     let done = if reply.added { "is added" } else { "has this definition" };
-    Ok(named.text(&link, format!("the link {} {done}, {state}{terms}", link.name)))
+    named.print(&link, format!("the link {} {done}, {state}{terms}", link.name))
 }

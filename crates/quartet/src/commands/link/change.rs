@@ -46,9 +46,7 @@ pub(crate) struct Arguments {
     link: NamedLink,
 }
 
-pub(super) async fn run(
-    Arguments { unset, items, plan, definition, link }: Arguments,
-) -> anyhow::Result<String> {
+pub(super) async fn run(Arguments { unset, items, plan, definition, link }: Arguments) -> anyhow::Result<()> {
     let mut body = definition.into_definition().fields();
     // A password in the URL must not leave this machine.
     for url in ["to", "from"].into_iter().filter_map(|field| body.get(field)?.as_str()) {
@@ -67,7 +65,7 @@ pub(super) async fn run(
     }
     ensure!(!body.is_empty(), "say what changes; quartet link change --help lists the options");
     let request = PatchLink { name: link.name.clone(), body };
-    let reply = plan.ask(&link.flags.target, request, link.flags.json).await?;
+    let reply = plan.ask(&link.target, request).await?;
     super::add::first_attempt(&link, reply).await
 }
 

@@ -1,15 +1,13 @@
 //! `quartet link refused` and `quartet link retry`: list, clear and retry a link's dead letters.
 
-use std::io::Write;
-
 use anyhow::{Context, bail};
 use clap::Args;
 use quartet_admin::links::{ClearRefused, ListRefused, RefusedMessage, Retried, RetryRefused};
 use quartet_units::words;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::NamedLink;
-use crate::commands::plan::PlanFlags;
+use crate::commands::plan::{PlanFlags, print_warnings};
 use crate::commands::progress::{Progress, interruptible};
 use crate::commands::table::escaped;
 
@@ -55,40 +53,37 @@ pub(crate) struct Arguments {
     link: NamedLink,
 }
 
-/// Lists the dead letters, printing each page as it arrives, or clears them. Returns the summary line.
-pub(super) async fn run(
-    Arguments { limit, all, whole, clear, plan, link }: Arguments,
-) -> anyhow::Result<String> {
-    let (name, is_json) = (&link.name, link.flags.json);
+/// Lists the dead letters, printing each page as it arrives, or clears them.
+pub(super) async fn run(Arguments { limit, all, whole, clear, plan, link }: Arguments) -> anyhow::Result<()> {
+    let name = &link.name;
     if clear {
         let cleared = link.planned(plan, ClearRefused { name: name.clone() }).await?;
-        return Ok(if is_json {
-            json!(cleared).to_string()
-        } else {
-            format!("dropped {}", words::count(cleared.dropped, "refused message"))
-        });
+        return link.print(&cleared, format!("dropped {}", words::count(cleared.dropped, "refused message")));
     }
-    let (most, member) = (if all { u64::MAX } else { limit }, link.flags.target.newest().await?);
+    let (most, member) = (if all { u64::MAX } else { limit }, link.target.newest().await?);
     let (mut next, mut listed, mut total) = (Some(0), 0, 0);
     while let Some(from) = next.filter(|_| listed < most) {
         let limit = PAGE.min(most - listed);
         let page =
             super::ask(&member, ListRefused { name: name.clone(), from, limit: limit as u32, whole }).await?;
-        let mut out = anstream::stdout().lock();
         for message in page.messages.iter().take(usize::try_from(most - listed).unwrap_or(usize::MAX)) {
-            writeln!(out, "{}", if is_json { json!(message).to_string() } else { describe(message) })?;
+            link.target.output.print_line(message, describe)?;
             listed += 1;
         }
         (next, total) = (page.next, page.total);
     }
-    Ok(match total {
-        _ if is_json => String::new(),
-        0 => format!("the link {name} keeps no refused message"),
-        _ => format!(
+    if link.target.output.json {
+        return Ok(());
+    }
+    let summary = if total == 0 {
+        format!("the link {name} keeps no refused message")
+    } else {
+        format!(
             "{listed} of {}; quartet link retry {name} sends them again",
             words::count(total, "refused message")
-        ),
-    })
+        )
+    };
+    Ok(link.target.output.say(&summary)?)
 }
 
 fn describe(refused: &RefusedMessage) -> String {
@@ -110,18 +105,15 @@ fn describe(refused: &RefusedMessage) -> String {
 }
 
 /// Retries up to `count` of the dead letters that exist now. A message that fails again meanwhile is not retried a second time.
-pub(super) async fn retry(link: &NamedLink, count: Option<u64>, plan: PlanFlags) -> anyhow::Result<String> {
-    let (name, member) = (&link.name, link.flags.target.newest().await?);
+pub(super) async fn retry(link: &NamedLink, count: Option<u64>, plan: PlanFlags) -> anyhow::Result<()> {
+    let (name, member) = (&link.name, link.target.newest().await?);
     let total =
         super::ask(&member, ListRefused { name: name.clone(), from: 0, limit: 1, whole: false }).await?.total;
     let wanted = total.min(count.unwrap_or(total));
     let request = |count| RetryRefused { name: name.clone(), count: Some(count) };
     let outcome = member.ask(PlanFlags::DRY_RUN.of(request(wanted))).await?;
-    if plan.dry_run {
-        return plan.show(outcome, link.flags.json).map(|_| String::new());
-    }
-    plan.accept(&outcome.plan)?;
-    plan.print(&outcome.plan)?;
+    plan.accept(&outcome.plan, link.target.output)?;
+    print_warnings(&outcome.plan);
     let mut progress = Progress::new(wanted, "message", "queued again");
     let result = interruptible(async {
         let mut left = wanted;
@@ -142,5 +134,5 @@ pub(super) async fn retry(link: &NamedLink, count: Option<u64>, plan: PlanFlags)
     .await;
     let done = progress.finish(result)?;
     let text = format!("queued {} for the link {name} again", words::count(done, "message"));
-    Ok(if link.flags.json { json!(Retried { retried: done, stopped: None }).to_string() } else { text })
+    link.print(&Retried { retried: done, stopped: None }, text)
 }

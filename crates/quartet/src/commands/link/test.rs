@@ -56,13 +56,13 @@ pub(crate) struct Arguments {
     link: NamedLink,
 }
 
-pub(super) async fn run(arguments: Arguments) -> anyhow::Result<(String, ExitCode)> {
+pub(super) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let (named, given) = (arguments.link, arguments.definition.into_definition());
     let definition = match given.fields() {
         fields if fields.is_empty() => None,
         fields if fields.contains_key("to") || fields.contains_key("from") => Some(given),
         fields => {
-            let stored = named.find(&named.flags.target.members().await?).await?.definition;
+            let stored = named.find(&named.target.members().await?).await?.definition;
             let mut all = LinkDefinition::from_json(&stored).map_err(anyhow::Error::msg)?.fields();
             all.extend(fields);
             Some(serde_json::from_value(all.into())?)
@@ -89,7 +89,8 @@ pub(super) async fn run(arguments: Arguments) -> anyhow::Result<(String, ExitCod
     let tested = named.ask(TestLink { name: named.name.clone(), body }).await?;
     let code =
         if tested.target_works && tested.refused.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
-    Ok((if named.flags.json { json!(tested).to_string() } else { describe(&tested, has_message) }, code))
+    named.print(&tested, describe(&tested, has_message))?;
+    Ok(code)
 }
 
 fn describe(tested: &LinkTested, has_message: bool) -> String {

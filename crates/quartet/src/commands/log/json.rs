@@ -3,8 +3,8 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quartet_broker::{
-    AckKind, ClusterCommand, Command, ConnectionCommand, FilterRequest, Message, Origin, PublishVerdict,
-    ServerPacket,
+    AckKind, ClusterCommand, Command, ConnectionCommand, FilterRequest, Message, Origin, PublishOutcome,
+    PublishVerdict, ServerPacket,
 };
 use quartet_packet::{PacketId, ReasonCode};
 use serde_json::{Value, json};
@@ -217,6 +217,9 @@ pub(super) fn sent(packet: &ServerPacket, content: Option<&Message>, payloads: b
         ServerPacket::Retried(outcomes) => json!({ "kind": "retried", "outcomes": format!("{outcomes:?}") }),
         ServerPacket::SavedPublished(outcomes) => {
             json!({ "kind": "saved-published", "messages": outcomes.len() })
+        }
+        ServerPacket::Published(PublishOutcome::Published(receivers)) => {
+            json!({ "kind": "published", "outcome": "Published", "receivers": receivers })
         }
         ServerPacket::Published(outcome) => json!({ "kind": "published", "outcome": format!("{outcome:?}") }),
         ServerPacket::KeyNote(note) => json!({ "kind": "key-note", "note": format!("{note:?}") }),

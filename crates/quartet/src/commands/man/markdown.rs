@@ -36,7 +36,7 @@ pub(super) fn page() -> String {
     let shared: [SharedFlags; 2] = [
         (
             "Cluster flags",
-            "These flags select the cluster that a command acts on, and the credentials for it.",
+            "These flags select the cluster that a command acts on, the credentials for it, and the form of the answer.",
             Target::augment_args(Command::new("cluster")),
         ),
         (

@@ -82,7 +82,7 @@ struct Chosen {
 
 impl List {
     pub(super) async fn run(self) -> anyhow::Result<ExitCode> {
-        let Self { queue: Named { name, shown }, failed, in_doubt, from, limit } = self;
+        let Self { queue: Named { name, target }, failed, in_doubt, from, limit } = self;
         let none = match (failed, in_doubt) {
             (true, _) => "no failed job is kept",
             (_, true) => "no job is in doubt",
@@ -91,23 +91,24 @@ impl List {
             }
         };
         let request = ListJobs { name, failed, in_doubt, from: from.unwrap_or_default(), limit };
-        shown.print(&shown.target.ask(request).await?, |page| table(page, none))
+        target.print(&target.ask(request).await?, |page| table(page, none))
     }
 }
 
 impl Retry {
     pub(super) async fn run(self) -> anyhow::Result<ExitCode> {
-        let Chosen { queue: Named { name, shown }, ids, failed, in_doubt } = self.chosen;
+        let Chosen { queue: Named { name, target }, ids, failed, in_doubt } = self.chosen;
         let request = RetryJobs { name, body: JobChoice { ids, failed, in_doubt, all: false } };
-        shown.print(&shown.target.ask(request).await?, |changed| outcome("repeated", changed))
+        target.print(&target.ask(request).await?, |changed| outcome("repeated", changed))
     }
 }
 
 impl Purge {
     pub(super) async fn run(self) -> anyhow::Result<ExitCode> {
-        let Self { chosen: Chosen { queue: Named { name, shown }, ids, failed, in_doubt }, all, plan } = self;
+        let Self { chosen: Chosen { queue: Named { name, target }, ids, failed, in_doubt }, all, plan } =
+            self;
         let request = PurgeJobs { name, body: JobChoice { ids, failed, in_doubt, all } };
-        shown.print(&shown.change(plan, request).await?, |changed| outcome("deleted", changed))
+        target.print(&plan.ask(&target, request).await?, |changed| outcome("deleted", changed))
     }
 }
 

@@ -9,6 +9,7 @@ use quartet_admin::members::Member;
 use quartet_admin::plan::Plan;
 use quartet_admin::retained::RemoveRetained;
 use quartet_units::words;
+use serde_json::json;
 
 use crate::commands::pages;
 use crate::commands::plan::PlanFlags;
@@ -50,7 +51,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let Arguments { filter, yes, plan, target } = arguments;
     let member = target.newest().await?;
     let whole = plan_all(&member, &filter).await?;
-    plan.accept(&whole)?;
+    plan.accept(&whole, target.output)?;
     let found = whole.losses.iter().map(|loss| loss.messages).sum();
     if filter.contains(['+', '#']) && !yes && found > 0 && !confirmed(&format!("remove {}", messages(found)))?
     {
@@ -71,8 +72,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     if removed == 0 {
         bail!("nothing is retained for {filter:?}");
     }
-    writeln!(anstream::stdout(), "{} removed", messages(removed))?;
-    Ok(ExitCode::SUCCESS)
+    target.print(&json!({ "removed": removed }), |_| format!("{} removed", messages(removed)))
 }
 
 /// The plan of all pages.

@@ -26,10 +26,6 @@ pub(crate) struct Arguments {
 
     #[command(flatten)]
     target: Target,
-
-    /// Print JSON for programs, one object for each page
-    #[arg(long)]
-    json: bool,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
@@ -45,7 +41,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
             })
             .await
     };
-    pages::print(ask, arguments.json, table).await?;
+    pages::print(ask, arguments.target.output, table).await?;
     Ok(ExitCode::SUCCESS)
 }
 

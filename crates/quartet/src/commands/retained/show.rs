@@ -23,7 +23,7 @@ use crate::commands::target::Target;
 ///   quartet retained show building/1/door
 ///   quartet retained show building/1/door --json
 #[derive(Args, Debug)]
-#[command(verbatim_doc_comment)]
+#[command(verbatim_doc_comment, mut_arg("json", |flag| flag.help("Print only JSON on standard output, with QoS, properties, and when and by whom it was set")))]
 pub(crate) struct Arguments {
     /// Topic, without wildcards
     #[arg(value_name = "TOPIC")]
@@ -31,10 +31,6 @@ pub(crate) struct Arguments {
 
     #[command(flatten)]
     target: Target,
-
-    /// Print JSON for programs, with QoS, properties, and when and by whom it was set
-    #[arg(long)]
-    json: bool,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
@@ -52,7 +48,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         reply.payload_bytes
     );
     let mut out = std::io::stdout().lock();
-    if arguments.json {
+    if arguments.target.output.json {
         writeln!(out, "{}", json!(reply))?;
     } else if out.is_terminal() {
         String::from_utf8_lossy(&payload).lines().try_for_each(|line| writeln!(out, "{}", escaped(line)))?;

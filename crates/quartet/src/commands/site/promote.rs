@@ -9,10 +9,11 @@ use futures::future::join_all;
 use quartet_admin::Error;
 use quartet_admin::members::{self, Health, Member};
 use quartet_admin::nodes::{GetNode, Node, Role};
-use quartet_admin::sites::{PromoteSite, PromoteWithout, TakeOver};
+use quartet_admin::sites::{PromoteSite, PromoteWithout, ReplacedCluster, TakeOver};
 use quartet_broker::Mutants;
 use quartet_replica::sites::promotion::{Candidate, choose};
 use quartet_units::{Span, parse_span};
+use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use crate::commands::calendar::date_and_time;
@@ -74,9 +75,9 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
         writeln!(anstream::stderr(), "warning: --without {unknown} names no member")?;
     }
     members.retain(|member| !without.contains(&member.name));
-    let mut out = anstream::stdout();
+    let mut fork = None;
     if is_lost {
-        take_over(arguments, &members, &site.nodes).await?;
+        fork = Some(take_over(arguments, &members, &site.nodes).await?);
     } else {
         match without.is_empty() {
             true => ask_leader(target, PromoteSite { name: name.clone() }).await?,
@@ -85,7 +86,7 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
             }
         };
         if site.standby {
-            writeln!(out, "the main site lives, so this is a switch-over that loses nothing")?;
+            target.output.say("the main site lives, so this is a switch-over that loses nothing")?;
         }
     }
     // Do not wait for unreachable nodes of other sites: they get their voting rights when they return.
@@ -99,7 +100,10 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
         (have_votes && nodes.iter().all(|node| node.serving)).then_some(())
     })
     .await?;
-    Ok(writeln!(out, "{name} is the main site")?)
+    let complete = fork.map(|fork| json!({ "time": date_and_time(fork.date), "index": fork.index }));
+    Ok(target.output.print(&json!({ "main_site": name, "complete_up_to": complete }), |_| {
+        format!("{name} is the main site")
+    })?)
 }
 
 fn no_such_site(name: &str, members: &[Member]) -> String {
@@ -113,7 +117,12 @@ fn no_such_site(name: &str, members: &[Member]) -> String {
     }
 }
 
-async fn take_over(arguments: &Arguments, members: &[Member], site: &[String]) -> anyhow::Result<()> {
+/// Returns up to where the new cluster has everything of the old one.
+async fn take_over(
+    arguments: &Arguments,
+    members: &[Member],
+    site: &[String],
+) -> anyhow::Result<ReplacedCluster> {
     let name = &arguments.name;
     for Member { name, status, .. } in members.iter().filter(|member| site.contains(&member.name)) {
         match status {
@@ -155,8 +164,8 @@ async fn take_over(arguments: &Arguments, members: &[Member], site: &[String]) -
             member.name
         ),
     })?;
-    let mut out = anstream::stdout();
-    writeln!(out, "{} has the newest log, and takes over", member.name)?;
+    let output = arguments.target.output;
+    output.say(&format!("{} has the newest log, and takes over", member.name))?;
     let fork = wait(arguments, std::slice::from_ref(member), |nodes| {
         nodes
             .first()
@@ -167,18 +176,15 @@ async fn take_over(arguments: &Arguments, members: &[Member], site: &[String]) -
             .cloned()
     })
     .await?;
-    writeln!(
-        out,
+    output.say(&format!(
         "{} serves clients, and has everything up to {} UTC (entry {})",
         member.name,
         date_and_time(fork.date),
         fork.index
-    )?;
-    writeln!(
-        out,
-        "links are paused, since they may send messages again: check their targets, then run quartet link resume"
-    )?;
-    Ok(writeln!(out, "when the old site returns, run quartet site rejoin on each of its nodes")?)
+    ))?;
+    output.say("links are paused, since they may send messages again: check their targets, then run quartet link resume")?;
+    output.say("when the old site returns, run quartet site rejoin on each of its nodes")?;
+    Ok(fork)
 }
 
 /// Polls the nodes in `site` until `found` returns a value. Other nodes are not polled, because each request to a lost site would time out.

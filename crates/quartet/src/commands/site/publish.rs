@@ -88,10 +88,9 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     progress.finish(result)?;
     let SavedPublished { published, repeated, denied, outdated } = sum;
     let outdated = if outdated > 0 { format!(", {outdated} outdated") } else { String::new() };
-    writeln!(
-        anstream::stdout(),
-        "{published} published, {repeated} published before, {denied} denied{outdated}"
-    )?;
+    arguments.target.output.print(&sum, |_| {
+        format!("{published} published, {repeated} published before, {denied} denied{outdated}")
+    })?;
     let notes = [
         (
             denied > 0,

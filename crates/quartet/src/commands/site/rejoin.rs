@@ -1,7 +1,5 @@
 //! `quartet site rejoin`: prepares a stopped node of a lost site to join the cluster that replaced its own.
 
-use std::io::Write;
-
 use anyhow::Context;
 use clap::Args;
 use futures::future::join_all;
@@ -13,9 +11,11 @@ use quartet_operators::admin::address;
 use quartet_replica::sites::fence::Greeting;
 use quartet_replica::sites::{ForkDecision, Lineage, Predecessor, Standing, rejoin};
 use quartet_replica::{MemberStatus, StoppedDisk};
+use serde_json::json;
 
 use super::saved_files;
 use crate::commands::config_file::ConfigFile;
+use crate::commands::output::Output;
 use crate::commands::ownership;
 use crate::commands::shell::quoted;
 
@@ -34,13 +34,18 @@ use crate::commands::shell::quoted;
 pub(crate) struct Arguments {
     #[command(flatten)]
     config: ConfigFile,
+
+    #[command(flatten)]
+    output: Output,
 }
 
 pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let config = Config::load(&arguments.config.path()?, Overrides::of_process(&[]))?;
     ownership::check(&config.node.data_dir)?;
     let said = leave_old_cluster(&config).await?;
-    Ok(writeln!(anstream::stdout(), "{}\nstart this node now", said.join("\n"))?)
+    Ok(arguments.output.print(&json!({ "node": config.node.name, "notes": said }), |_| {
+        format!("{}\nstart this node now", said.join("\n"))
+    })?)
 }
 
 /// Saves the messages and changes that the new cluster lacks, and moves the node's old data aside. Returns the lines to print for the

@@ -42,15 +42,12 @@ pub(crate) struct Arguments {
 }
 
 pub(super) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
-    let Arguments { filter, wait, plan, stream: Named { name, shown } } = arguments;
-    let member = shown.target.serving().await?;
+    let Arguments { filter, wait, plan, stream: Named { name, target } } = arguments;
+    let member = target.serving().await?;
     let page = |from| PurgeStream { name: name.clone(), filter: filter.clone(), from };
     let dry_run = async |from| member.ask(PlanFlags::DRY_RUN.of(page(from))).await;
     let whole = WholePlan::of_pages(dry_run, |page| page.next).await?;
-    if plan.dry_run {
-        return plan.show(quartet_admin::plan::Outcome { plan: whole, answer: None }, shown.json);
-    }
-    plan.accept(&whole)?;
+    plan.accept(&whole, target.output)?;
     let found: u64 = whole.losses.iter().map(|loss| loss.messages).sum();
     let mut progress = Progress::new(found, "message", "deleted");
     let purge = async |from| Ok(member.ask(plan.of(page(from))).await?.answer.unwrap_or_default());
@@ -67,16 +64,14 @@ pub(super) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         warn(warning);
     }
     let purged = Purged { removed, next: None, kept_by };
-    shown.write(&purged, |_| format!("{} deleted", words::count(removed, "message")))?;
+    target.output.print(&purged, |_| format!("{} deleted", words::count(removed, "message")))?;
     ensure!(
         purged.kept_by.is_empty(),
         "these readers keep copies, since their queues would have too many gaps: {:?}; for each, run quartet client withdraw ID --all, and then purge again",
         purged.kept_by
     );
-    let erasure = wait.follow(&shown.target).await?;
-    if !shown.json {
-        shown.write(&(), |()| erasure.to_owned())?;
-    }
+    let erasure = wait.follow(&target).await?;
+    target.output.say(erasure)?;
     // The erasure has run all the same: the stream may have deleted the messages earlier. But a typo must not look like success.
     ensure!(found > 0, "no message of the stream {name} matches {filter:?}; see quartet stream show {name}");
     Ok(ExitCode::SUCCESS)

@@ -33,10 +33,6 @@ pub(crate) struct Arguments {
 
     #[command(flatten)]
     target: Target,
-
-    /// Print JSON for programs, one object for each page
-    #[arg(long)]
-    json: bool,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
@@ -46,7 +42,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
             .ask(ListSubscriptions { topic: arguments.topic.clone(), from, ..ListSubscriptions::default() })
             .await
     };
-    pages::print(ask, arguments.json, if arguments.access { access_table } else { table }).await?;
+    pages::print(ask, arguments.target.output, if arguments.access { access_table } else { table }).await?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -28,10 +28,6 @@ pub(crate) struct One {
 
     #[command(flatten)]
     target: Target,
-
-    /// Print JSON for programs
-    #[arg(long)]
-    json: bool,
 }
 
 /// Add a user, and print its generated secret once
@@ -180,13 +176,13 @@ impl One {
     }
 
     async fn ask(&self, request: impl Operation<Answer = ChangedUser>, done: &str) -> anyhow::Result<()> {
-        let changed = self.plan.ask(&self.target, request, self.json).await?;
+        let changed = self.plan.ask(&self.target, request).await?;
         let (mut out, mut errors, name) = (anstream::stdout(), anstream::stderr(), escaped_name(&self.name));
         for warning in &changed.warnings {
             writeln!(errors, "{WARNING}{}{WARNING:#}", escaped(warning))?;
         }
         match &changed.secret {
-            _ if self.json => writeln!(out, "{}", serde_json::json!(changed))?,
+            _ if self.target.output.json => writeln!(out, "{}", serde_json::json!(changed))?,
             Some(secret) => {
                 writeln!(errors, "{name} {done}. This is its secret; it is not shown again:")?;
                 writeln!(out, "{secret}")?;

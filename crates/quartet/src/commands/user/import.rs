@@ -12,6 +12,7 @@ use quartet_admin::members::Member;
 use quartet_admin::plan::Plan;
 use quartet_admin::users::{ImportUsers, ListUsers, UserBatch, UserFields};
 use quartet_broker::MAX_EDITS;
+use serde_json::json;
 
 use quartet_operators::admin::{MAXIMUM_SLOW, user_fields};
 use quartet_units::grouped;
@@ -21,7 +22,7 @@ use super::check;
 use super::file::{Fault, UserFile};
 use super::secrets_file::SecretsFile;
 use crate::commands::any_member::AnyMember;
-use crate::commands::plan::PlanFlags;
+use crate::commands::plan::{PlanFlags, in_words, print_warnings};
 use crate::commands::progress::{Progress, interruptible};
 use crate::commands::style::WARNING;
 use crate::commands::target::Target;
@@ -111,19 +112,22 @@ pub(super) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let all = words::count(names.len() as u64, "user");
     // It shows a heading that was taken for a user.
     let first = file.users().next().unwrap_or_default().name;
-    let summary = if arguments.plan.dry_run {
-        print_plan(&arguments, &file, names.len() as u64).await?;
-        format!("{all} without a fault, the first is {first:?}; nothing is imported")
-    } else {
-        format!(
-            "{all} imported, {} of them new; the first is {first:?}",
-            grouped(import(&arguments, &file, names).await?)
-        )
-    };
-    match arguments.secrets.as_deref() == Some(Path::new("-")) && !arguments.plan.dry_run {
-        true => Ok(writeln!(anstream::stderr(), "{summary}")?),
-        false => Ok(writeln!(anstream::stdout(), "{summary}")?),
+    let count = names.len() as u64;
+    let output = arguments.target.output;
+    if arguments.plan.dry_run {
+        let plan = plan_of_file(&arguments, &file, count).await?;
+        let text = format!(
+            "{}{all} without a fault, the first is {first:?}; nothing is imported",
+            plan.as_ref().map(in_words).unwrap_or_default()
+        );
+        return Ok(output.print(&json!({ "plan": plan, "users": count, "first": first }), |_| text)?);
     }
+    let added = import(&arguments, &file, names).await?;
+    let summary = format!("{all} imported, {} of them new; the first is {first:?}", grouped(added));
+    if arguments.secrets.as_deref() == Some(Path::new("-")) && !output.json {
+        return Ok(writeln!(anstream::stderr(), "{summary}")?);
+    }
+    Ok(output.print_line(&json!({ "users": count, "added": added, "first": first }), |_| summary)?)
 }
 
 /// Checks all pages of the file, and then sends them to the cluster. Returns how many users are new.
@@ -131,8 +135,15 @@ async fn import(arguments: &Arguments, file: &UserFile<'_>, names: Vec<String>) 
     let count = names.len() as u64;
     let mut member = AnyMember::of(&arguments.target).await?;
     let reads_tenants = reads_tenants(member.current(), file).await?;
-    arguments.plan.accept(&check_all(&mut member, arguments, file, reads_tenants, count).await?)?;
-    let mut secrets = arguments.secrets.as_deref().map(SecretsFile::open).transpose()?;
+    arguments.plan.accept(
+        &check_all(&mut member, arguments, file, reads_tenants, count).await?,
+        arguments.target.output,
+    )?;
+    let mut secrets = arguments
+        .secrets
+        .as_deref()
+        .map(|path| SecretsFile::open(path, arguments.target.output))
+        .transpose()?;
     let with_secret = with_secret(member.current(), names).await?;
     let mut progress = Progress::new(count, "user", "imported");
     let mut made = WholePlan::default();
@@ -160,7 +171,7 @@ async fn import(arguments: &Arguments, file: &UserFile<'_>, names: Vec<String>) 
     })
     .await;
     let result = progress.finish(result);
-    arguments.plan.print(&made.into_plan())?;
+    print_warnings(&made.into_plan());
     result?;
     secrets.map(SecretsFile::finish).transpose()?;
     if without_secret > 0 {
@@ -170,15 +181,21 @@ async fn import(arguments: &Arguments, file: &UserFile<'_>, names: Vec<String>) 
     Ok(added)
 }
 
-/// Prints the plan of the file. Checking its form needs no cluster, so one that cannot be asked is only a warning.
-async fn print_plan(arguments: &Arguments, file: &UserFile<'_>, count: u64) -> anyhow::Result<()> {
+/// The plan of the file. Checking its form needs no cluster, so one that cannot be asked is only a warning.
+async fn plan_of_file(
+    arguments: &Arguments,
+    file: &UserFile<'_>,
+    count: u64,
+) -> anyhow::Result<Option<Plan>> {
     let mut member = match AnyMember::of(&arguments.target).await {
         Ok(member) => member,
-        Err(error) => return Ok(warn(&format!("the file is not compared with a cluster: {error}"))?),
+        Err(error) => {
+            warn(&format!("the file is not compared with a cluster: {error}"))?;
+            return Ok(None);
+        }
     };
     let reads_tenants = reads_tenants(member.current(), file).await?;
-    let plan = check_all(&mut member, arguments, file, reads_tenants, count).await?;
-    Ok(arguments.plan.print(&plan)?)
+    Ok(Some(check_all(&mut member, arguments, file, reads_tenants, count).await?))
 }
 
 async fn check_all(

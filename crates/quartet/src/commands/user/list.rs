@@ -50,10 +50,6 @@ struct Selection {
 pub(crate) struct List {
     #[command(flatten)]
     selection: Selection,
-
-    /// Print JSON for programs, one object for each page
-    #[arg(long)]
-    json: bool,
 }
 
 /// Show one user; never its secret
@@ -68,10 +64,6 @@ pub(crate) struct Show {
 
     #[command(flatten)]
     target: Target,
-
-    /// Print JSON for programs
-    #[arg(long)]
-    json: bool,
 }
 
 /// Print users as lines of JSON that `quartet user import` reads
@@ -84,7 +76,7 @@ pub(crate) struct Show {
 #[command(verbatim_doc_comment)]
 pub(crate) struct Export {
     /// Print CSV instead
-    #[arg(long)]
+    #[arg(long, conflicts_with = "json")]
     csv: bool,
     #[command(flatten)]
     selection: Selection,
@@ -117,15 +109,14 @@ impl Selection {
 
 impl List {
     pub(super) async fn run(self) -> anyhow::Result<()> {
-        pages::print(self.selection.pages().await?, self.json, table).await
+        pages::print(self.selection.pages().await?, self.selection.target.output, table).await
     }
 }
 
 impl Show {
     pub(super) async fn run(self) -> anyhow::Result<()> {
         let user = self.target.ask(GetUser { name: self.name }).await?;
-        let text = if self.json { format!("{:#}\n", serde_json::json!(user)) } else { describe(&user) };
-        Ok(write!(anstream::stdout(), "{text}")?)
+        Ok(self.target.output.print(&user, describe)?)
     }
 }
 

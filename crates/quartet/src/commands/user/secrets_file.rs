@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use quartet_authentication::secret;
 
+use crate::commands::output::Output;
 use crate::new_file::{self, PRIVATE};
 
 #[derive(Default)]
@@ -21,12 +22,14 @@ pub(crate) struct SecretsFile {
     /// The secrets that an interrupted import has written.
     earlier: HashMap<String, String>,
     unwritten: String,
+    /// Whether each secret is a line of JSON, as on the standard output of a command with `--json`.
+    is_json: bool,
 }
 
 impl SecretsFile {
-    pub(crate) fn open(path: &Path) -> anyhow::Result<Self> {
+    pub(crate) fn open(path: &Path, output: Output) -> anyhow::Result<Self> {
         if path == Path::new("-") {
-            return Ok(Self::default());
+            return Ok(Self { is_json: output.json, ..Self::default() });
         }
         Self::of_file(path).with_context(|| format!("{}: it cannot be made; name a new file", path.display()))
     }
@@ -54,7 +57,7 @@ impl SecretsFile {
             .lines()
             .filter_map(|line| line.rsplit_once(':'))
             .map(|(name, secret)| (name.to_owned(), secret.to_owned()));
-        Ok(Self { file: Some((file, mark)), earlier: earlier.collect(), unwritten: String::new() })
+        Ok(Self { file: Some((file, mark)), earlier: earlier.collect(), ..Self::default() })
     }
 
     /// Returns the secret that an interrupted import wrote for this user, or generates one. Call [`sync`](Self::sync) before sending it to
@@ -62,7 +65,11 @@ impl SecretsFile {
     pub(crate) fn secret_for(&mut self, name: &str) -> String {
         self.earlier.remove(name).unwrap_or_else(|| {
             let secret = secret::generate();
-            self.unwritten.extend([name, ":", &secret, "\n"]);
+            if self.is_json {
+                self.unwritten += &format!("{}\n", serde_json::json!({ "user": name, "secret": secret }));
+            } else {
+                self.unwritten.extend([name, ":", &secret, "\n"]);
+            }
             secret
         })
     }
@@ -101,16 +108,16 @@ mod tests {
     fn existing_secrets_file_is_reused_only_if_marked_unfinished() -> anyhow::Result<()> {
         let directory = tempfile::tempdir()?;
         let path = directory.path().join("secrets");
-        let mut first = SecretsFile::open(&path)?;
+        let mut first = SecretsFile::open(&path, Output::default())?;
         let secret = first.secret_for("a:b");
         first.unwritten += "torn:li";
         first.sync()?;
-        let mut second = SecretsFile::open(&path)?;
+        let mut second = SecretsFile::open(&path, Output::default())?;
         let (same, new) = (second.secret_for("a:b"), second.secret_for("torn"));
         second.sync()?;
         second.finish()?;
         assert_eq!((&same, fs::read_to_string(&path)?), (&secret, format!("a:b:{secret}\ntorn:{new}\n")));
-        assert!(SecretsFile::open(&path).is_err());
+        assert!(SecretsFile::open(&path, Output::default()).is_err());
         Ok(())
     }
 }

@@ -12,7 +12,7 @@ operations! {
     PublishersDeniedHere => DeniedPublishers: between_nodes("publishersDeniedHere", Reads).within(crate::PLAN_TIME);
 
     @planned
-    LoadAccessList => AccessChanges: route(PUT, "/access", Costly).refuses(409)
+    LoadAccessList => AccessChanges: route(PUT, "/access", Costly).takes_back::<AccessList>().refuses(409)
         .audited(|it: &Self| Some(loaded(&it.body.text)))
         .consent(|it| Consent { force: false, dry_run: it.dry_run });
     ReplaceAccessList => AccessList: call("LoadAccessList", Costly)
@@ -77,6 +77,10 @@ pub struct AccessList {
     pub loaded: u64,
     #[prost(uint64, tag = 5)]
     pub rules: u64,
+    /// Who has put it in force, and so owns it: `access.file`, `apply OWNER` or `operators`. Left out if there is no list
+    #[prost(string, tag = 6)]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub owner: String,
 }
 
 /// The ACLs that were in force before

@@ -12,7 +12,7 @@ operations! {
     ListQueueRules => QueueRules: route(GET, "/backlog/limits", Reads);
 
     @planned
-    ChangeQueueRule => QueueRule: route(PATCH, "/backlog/limits/{holder}/{name}", Costly).or_in_query().refuses(404).refuses(409)
+    ChangeQueueRule => QueueRule: route(PATCH, "/backlog/limits/{holder}/{name}", Costly).takes_back::<QueueLimits>().takes_back::<QueueRule>().or_in_query().refuses(404).refuses(409)
         .audited(|it: &Self| Some(("backlog limit", format!("{} {} {}", crate::name_of(it.holder), it.name, serde_json::json!(it.body)))));
     RemoveQueueRule => QueueRule: route(DELETE, "/backlog/limits/{holder}/{name}", Costly).or_in_query().refuses(404).refuses(409)
         .audited(|it: &Self| Some(("backlog limit", format!("{} {} default", crate::name_of(it.holder), it.name))));

@@ -7,7 +7,7 @@ operations! {
     ListBans => Bans: route(GET, "/bans", Reads);
 
     @planned
-    AddBan => Ban: route(POST, "/bans", Urgent).within(WITHDRAWAL_TIMEOUT).gives(201, "The ban is in force on all nodes").refuses(409);
+    AddBan => Ban: route(POST, "/bans", Urgent).takes_back::<Ban>().within(WITHDRAWAL_TIMEOUT).gives(201, "The ban is in force on all nodes").refuses(409);
     RemoveBan => Ban: route(DELETE, "/bans/{kind}/{value}", Harmless).within(WITHDRAWAL_TIMEOUT).or_in_query().refuses(404).refuses(409);
 }
 

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::prelude::*;
 use super::sessions::TracedPacket;
-use crate::described::RequestedMessage;
+use crate::described::{DeviceRequest, Message as MessageJson, RequestedMessage};
 use crate::row::About;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub const BACKUP: &str = "/api/v1/backup";
 /// Most messages of a batch. A request then stays within some tens of milliseconds.
 pub const MAXIMUM_BATCH: usize = 1000;
 
-pub(crate) fn rows() -> [(Exchange, About); 10] {
+pub(crate) fn rows() -> [(Exchange, About); 11] {
     let security = json!([{ "token": [] }, { "cookie": [] }, { "basic": [] }]);
     let key = json!({ "security": security, "parameters": [{ "name": "Idempotency-Key", "in": "header", "schema": { "type": "string" } }] });
     let open = || json!({ "security": [] });
@@ -39,10 +39,18 @@ pub(crate) fn rows() -> [(Exchange, About); 10] {
     let trace = route::<TraceClient, TraceLine>(GET, "/trace", Reads).content("application/x-ndjson");
     let mqtt = route::<ConnectMqtt, ()>(GET, "/mqtt", Reads).gives(101, "The WebSocket is open").logged(true);
     let publish = route::<Publish, Published>(POST, "/publish", Harmless)
-        .describing(key)
+        .describing(key.clone())
         .refuses(422)
         .refuses(429)
         .refuses(503);
+    let request = route::<SendRequest, RequestOutcome>(POST, "/request", Harmless)
+        .describing(key)
+        .gives_if(404, "Nobody subscribes to the topic", |_| false)
+        .gives_if(502, "A message on the response topic is too large", |_| false)
+        .gives_if(503, "The node or the cluster cannot serve the request now", |_| false)
+        .gives_if(504, "No response has come in time", |_| false)
+        .refuses(422)
+        .refuses(429);
     let batch = route::<PublishBatch, BatchResults>(POST, "/publish/batch", Harmless)
         .describing(json!({ "security": security }));
     let batch = [400, 403, 422, 429, 503].into_iter().fold(batch, |batch, status| {
@@ -68,6 +76,7 @@ pub(crate) fn rows() -> [(Exchange, About); 10] {
         (Exchange::Mqtt, mqtt.about),
         (Exchange::Publish, publish.about),
         (Exchange::Publish, batch.about),
+        (Exchange::Publish, request.about),
         (Exchange::Operator, route::<GetOperator, Operator>(GET, "/sign-in", Reads).for_users().about),
         (
             Exchange::SignIn,
@@ -143,6 +152,9 @@ pub struct MessageResult {
     /// With 200: the message had been published with its key before
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repeated: Option<bool>,
+    /// With 200: as in the answer to a single message
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub receivers: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
@@ -151,6 +163,35 @@ pub struct MessageResult {
 pub struct Published {
     /// The message had been published with this key before
     pub repeated: bool,
+    /// How many sessions, shared subscriptions, streams, work queues and links have got the message, or keep it. Left out for a repeated
+    /// message and for a delayed one
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub receivers: Option<u32>,
+}
+
+/// Send a request to a device, and wait for its response. The request expires with the timeout, so a device that has not been sent it by
+/// then never gets it. The login is that of `POST /publish`, and the ACL must also let it receive the response topic
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+struct SendRequest {
+    #[serde(with = "Embedded::<DeviceRequest>")]
+    body: String,
+}
+
+/// The response, or why there is none
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct RequestOutcome {
+    /// With 200: the device's response
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "MessageJson")]
+    pub response: Option<serde_json::Value>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// false: no receiver has been sent the request, and none will be
+    #[serde(default)]
+    pub may_have_arrived: bool,
+    /// As in the answer to `POST /publish`
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub receivers: Option<u32>,
 }
 
 /// The operator of this token or cookie

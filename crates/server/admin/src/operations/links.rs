@@ -23,9 +23,9 @@ operations! {
     LinksHere => Links: call("Links", Reads);
 
     @planned
-    PutLink => ChangedLink: route(PUT, "/links/{name}", Costly).gives_if(201, "The link is new", |link: &ChangedLink| link.added)
+    PutLink => ChangedLink: route(PUT, "/links/{name}", Costly).takes_back::<Link>().gives_if(201, "The link is new", |link: &ChangedLink| link.added)
         .audited(|it: &Self| Some(("link add", it.name.clone())));
-    PatchLink => ChangedLink: route(PATCH, "/links/{name}", Costly).refuses(404).refuses(409)
+    PatchLink => ChangedLink: route(PATCH, "/links/{name}", Costly).takes_back::<Link>().refuses(404).refuses(409)
         .audited(|it: &Self| Some(("link change", it.name.clone())));
     RenameLink => ChangedLink: route(POST, "/links/{name}/rename", Harmless).refuses(404).refuses(409)
         .audited(|it: &Self| Some(("link rename", format!("{} {}", it.name, it.to))));

@@ -10,6 +10,9 @@ use super::prelude::*;
 use super::sites::{ClusterRank, ReplacedCluster, Site, VoterSet};
 use super::users::Done;
 
+/// Why a node does not serve clients, although it could, and serves operators.
+pub const HELD_BY_DEV: &str = "quartet dev has not finished preparing the cluster";
+
 operations! {
     GetNode => Node: route(GET, "/node", Reads).protobuf("NodeStatus");
     ListNodes => Nodes: route(GET, "/nodes", Reads).within(ALL_TIMEOUT);
@@ -467,6 +470,10 @@ pub struct Reloaded {
     /// The files for authentication that were read, in words
     #[prost(string, repeated, tag = 3)]
     pub files_read: Vec<String>,
+    /// What the open connections of changed and removed listeners keep, in words
+    #[prost(string, repeated, tag = 4)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kept: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]

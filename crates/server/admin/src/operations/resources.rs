@@ -4,7 +4,9 @@
 //!   compare ─► plan ─► stage the rights of users ─► switch ─► apply the rest ─► finish
 //! ```
 
-use std::collections::BTreeMap;
+mod user_spec;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde_json::Value;
@@ -13,11 +15,12 @@ use super::backlog::Holder;
 use super::prelude::*;
 use super::users::Done;
 use crate::plan::PlannedLoss;
+pub use user_spec::{Disabled, SecretChange, UserChange, UserSpec};
 
 /// A request may check passwords, look at all sessions, and wait for a dead node.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// In a difference, the `secret` of a new user that names none. The command generates one, and sends it in a field of this name.
+/// The field in which the command sends the secret that it has generated for a new user.
 pub const GENERATED: &str = "generated";
 
 /// A field of a link that no file has: the list of its fields that the file names and does not write.
@@ -68,6 +71,12 @@ impl Kind {
         (Self::Limit(Holder::Queue), "limits.queues"),
         (Self::User, "users"),
     ];
+
+    /// Whether a switch can carry this resource. Users and removed tenants are too large for one log entry, and are written afterwards.
+    #[must_use]
+    pub fn is_switched(self, resource: &Resource) -> bool {
+        self != Self::User && !(self == Self::Tenant && resource.value.is_null())
+    }
 
     #[must_use]
     pub fn section(self) -> &'static str {
@@ -136,6 +145,15 @@ pub struct Difference {
     pub loss: Option<String>,
     /// Its owners afterwards, if this file joins or leaves those of others
     pub owners: Option<Vec<String>>,
+}
+
+/// The names of the fields that differ between two spelled values, in their order.
+#[must_use]
+pub fn changed_fields<'a>(before: &'a Value, after: &'a Value) -> Vec<&'a str> {
+    let all = BTreeSet::from_iter(
+        [before, after].into_iter().filter_map(Value::as_object).flat_map(|all| all.keys()),
+    );
+    all.into_iter().filter(|field| before[field] != after[field]).map(String::as_str).collect()
 }
 
 /// Make these as they are described. Repeating the request changes nothing

@@ -12,7 +12,7 @@ operations! {
     GetSettings => Settings: route(GET, "/settings", Reads).protobuf("Settings");
 
     @planned
-    ChangeSettings => Settings: route(PATCH, "/settings", Costly).protobuf("ChangeSettings").at_leader().refuses(409)
+    ChangeSettings => Settings: route(PATCH, "/settings", Costly).takes_back::<Settings>().protobuf("ChangeSettings").at_leader().refuses(409)
         .audited(|it: &Self| Some(("settings", it.assignments.join(" "))))
         .consent(|it| Consent { force: it.force, dry_run: false });
 }

@@ -8,9 +8,9 @@ operations! {
     GetStream => Stream: route(GET, "/streams/{name}", Reads).for_tenants().refuses(404);
 
     @planned
-    AddStream => Stream: route(PUT, "/streams/{name}", Harmless).refuses(409)
+    AddStream => Stream: route(PUT, "/streams/{name}", Harmless).takes_back::<Stream>().refuses(409)
         .audited(|it: &Self| Some(("stream add", format!("{} {}", it.name, serde_json::json!(it.body)))));
-    ChangeStream => Stream: route(PATCH, "/streams/{name}", Costly).refuses(404).refuses(409)
+    ChangeStream => Stream: route(PATCH, "/streams/{name}", Costly).takes_back::<Stream>().refuses(404).refuses(409)
         .audited(|it: &Self| Some(("stream change", format!("{} {}", it.name, serde_json::json!(it.body)))));
     RemoveStream => Stream: route(DELETE, "/streams/{name}", Costly).refuses(404).refuses(409)
         .audited(|it: &Self| Some(("stream remove", it.name.clone())));

@@ -10,8 +10,8 @@ operations! {
     TenantTrafficHere => TenantTraffic: between_nodes("tenantTrafficHere", Reads);
 
     @planned
-    AddTenant => ChangedTenant: route(POST, "/tenants", Harmless).within(WITHDRAWAL_TIMEOUT).gives(201, "The tenant is added").refuses(409);
-    ChangeTenant => ChangedTenant: of_one(route(PATCH, "/tenants/{name}", Costly));
+    AddTenant => ChangedTenant: route(POST, "/tenants", Harmless).takes_back::<Tenant>().within(WITHDRAWAL_TIMEOUT).gives(201, "The tenant is added").refuses(409);
+    ChangeTenant => ChangedTenant: of_one(route(PATCH, "/tenants/{name}", Costly).takes_back::<Tenant>());
     RemoveTenant => RemovedTenant: of_one(route(DELETE, "/tenants/{name}", Costly))
         .consent(|it: &Self| Consent { force: it.force, dry_run: false });
     DisableTenant => ChangedTenant: of_one(route(POST, "/tenants/{name}/disable", Urgent));

@@ -5,7 +5,7 @@ use crate::grammar;
 
 operations! {
     ListTokens => Tokens: route(GET, "/tokens", Reads);
-    AddToken => AddedToken: route(POST, "/tokens", Harmless).within(WITHDRAWAL_TIMEOUT).gives(201, "The token is made").refuses(409);
+    AddToken => AddedToken: route(POST, "/tokens", Harmless).takes_back::<Token>().within(WITHDRAWAL_TIMEOUT).gives(201, "The token is made").refuses(409);
     RemoveToken => Token: route(DELETE, "/tokens/{name}", Harmless).within(WITHDRAWAL_TIMEOUT).or_in_query().refuses(404).refuses(409);
 }
 

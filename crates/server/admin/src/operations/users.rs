@@ -13,9 +13,9 @@ operations! {
     CheckImport => ImportCheck: between_nodes("checkImport", Reads).within(WITHDRAWAL_TIMEOUT);
 
     @planned
-    AddUser => ChangedUser: route(POST, "/users", Costly).for_users().within(WITHDRAWAL_TIMEOUT).gives(201, "The user is added").refuses(409);
-    ImportUsers => ImportedUsers: route(PUT, "/users", Costly).for_users().within(WITHDRAWAL_TIMEOUT).refuses(409);
-    ChangeUser => ChangedUser: of_one(route(PATCH, "/users/{name}", Costly));
+    AddUser => ChangedUser: route(POST, "/users", Costly).takes_back::<User>().for_users().within(WITHDRAWAL_TIMEOUT).gives(201, "The user is added").refuses(409);
+    ImportUsers => ImportedUsers: route(PUT, "/users", Costly).takes_back::<Users>().for_users().within(WITHDRAWAL_TIMEOUT).refuses(409);
+    ChangeUser => ChangedUser: of_one(route(PATCH, "/users/{name}", Costly).takes_back::<User>());
     RemoveUser => ChangedUser: of_one(route(DELETE, "/users/{name}", Costly));
     DisableUser => ChangedUser: of_one(route(POST, "/users/{name}/disable", Urgent));
     EnableUser => ChangedUser: of_one(route(POST, "/users/{name}/enable", Harmless));

@@ -11,9 +11,9 @@ operations! {
         .audited(|it| Some(("queue retry", format!("{} {}", it.name, serde_json::json!(it.body)))));
 
     @planned
-    AddWorkQueue => WorkQueue: route(PUT, "/queues/{name}", Harmless).refuses(409)
+    AddWorkQueue => WorkQueue: route(PUT, "/queues/{name}", Harmless).takes_back::<WorkQueue>().refuses(409)
         .audited(|it: &Self| Some(("queue add", format!("{} {}", it.name, serde_json::json!(it.body)))));
-    ChangeWorkQueue => WorkQueue: route(PATCH, "/queues/{name}", Harmless).refuses(404).refuses(409)
+    ChangeWorkQueue => WorkQueue: route(PATCH, "/queues/{name}", Harmless).takes_back::<WorkQueue>().refuses(404).refuses(409)
         .audited(|it: &Self| Some(("queue change", format!("{} {}", it.name, serde_json::json!(it.body)))));
     RemoveWorkQueue => WorkQueue: route(DELETE, "/queues/{name}", Costly).refuses(404).refuses(409)
         .audited(|it: &Self| Some(("queue remove", it.name.clone())));

@@ -25,10 +25,10 @@ const TURN: usize = 128;
 
 /// A listening socket. It also tracks the last Raft log index that was applied here while its accept queue was empty.
 #[derive(Debug)]
-pub struct TcpAcceptor {
+pub(crate) struct TcpAcceptor {
     socket: TcpListener,
     /// The last log index applied while the accept queue was empty. Every client accepted from now on connected after that entry.
-    pub backlog_empty_at: LogIndex,
+    pub(crate) backlog_empty_at: LogIndex,
     /// Clients accepted since the last yield.
     accepted: usize,
     /// The TCP keepalive idle time to set on each accepted socket. Zero on systems where sockets inherit it from the listener.
@@ -36,12 +36,12 @@ pub struct TcpAcceptor {
 }
 
 impl TcpAcceptor {
-    /// Listens on `address`.
+    /// Gives a bound port to the current runtime.
     ///
     /// # Errors
-    /// The error of the system: the address is in use, or not an address of this machine.
-    pub fn bind(address: SocketAddr) -> io::Result<Self> {
-        let socket = Port::bind(address)?.listen()?;
+    /// The error of the system.
+    pub(crate) fn new(port: Port) -> io::Result<Self> {
+        let socket = port.listen()?;
         if let TcpListener::Real(socket) = &socket {
             system::limit_unsent(socket, UnsentLimit::LARGEST.0);
         }
@@ -49,7 +49,7 @@ impl TcpAcceptor {
     }
 
     /// Connections that are silent for this time are probed; zero: never.
-    pub fn set_keepalive(&mut self, after: Duration) {
+    pub(crate) fn set_keepalive(&mut self, after: Duration) {
         if system::INHERITS_KEEPALIVE
             && let TcpListener::Real(socket) = &self.socket
         {
@@ -60,7 +60,7 @@ impl TcpAcceptor {
     }
 
     /// Waits for the next client.
-    pub async fn accept(&mut self, replica: &Replica) -> io::Result<(TcpStream, SocketAddr)> {
+    pub(crate) async fn accept(&mut self, replica: &Replica) -> io::Result<(TcpStream, SocketAddr)> {
         let accepted = self.next_client(replica).await?;
         if let (TcpStream::Real(socket), _) = &accepted {
             keepalive::set(socket, self.keepalive);

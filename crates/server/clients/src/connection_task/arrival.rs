@@ -6,7 +6,7 @@ use std::sync::Arc;
 use quartet_edge::listener::{ClientPeer, Listener};
 use quartet_metrics::ProtocolLabel;
 
-use super::operator::OperatorLogin;
+use super::over_http::HttpLogin;
 use quartet_broker::CertificateSerial;
 
 use crate::connect_lines::PlaceInLine;
@@ -25,8 +25,8 @@ pub(super) struct Arrival {
     /// The tenant that the listener assigns to its clients, if any.
     pub(super) listener_tenant: Option<Arc<str>>,
     pub(super) requires_tenant: bool,
-    /// The operator's identity, if the connection comes through the HTTP API.
-    pub(super) operator: Option<Box<OperatorLogin>>,
+    /// Its identity, if the connection comes through the HTTP API.
+    pub(super) http_login: Option<Box<HttpLogin>>,
     /// Its place among the connections that have come with the same credentials, while those are checked.
     pub(super) login_line: Option<PlaceInLine>,
 }
@@ -41,21 +41,21 @@ impl Arrival {
             closes_with_first_user: listener.closes_with_first_user,
             listener_tenant: listener.tenant.clone(),
             requires_tenant: listener.requires_tenant,
-            operator: None,
+            http_login: None,
             login_line: None,
         }
     }
 
-    pub(super) fn of_operator(login: OperatorLogin, address: SocketAddr) -> Self {
+    pub(super) fn over_http(login: HttpLogin, address: SocketAddr, protocol: ProtocolLabel) -> Self {
         Self {
             peer: ClientPeer { address, certificate: None },
             certificate: None,
-            protocol: ProtocolLabel::WebSocket,
+            protocol,
             anonymous: false,
             closes_with_first_user: false,
             listener_tenant: None,
             requires_tenant: false,
-            operator: Some(Box::new(login)),
+            http_login: Some(Box::new(login)),
             login_line: None,
         }
     }

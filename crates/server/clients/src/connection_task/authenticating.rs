@@ -52,7 +52,7 @@ pub(super) async fn wait(authenticating: &mut Authenticating) -> AuthAnswer {
 impl Task {
     /// Starts checking the credentials of a CONNECT. Returns an input for the connection if the check is deferred or refused.
     pub(super) fn identify(&mut self, credentials: ClientCredentials) -> Option<Input<'static>> {
-        if let Some(login) = &self.arrival.operator {
+        if let Some(login) = &self.arrival.http_login {
             let answer = AuthAnswer::Of(login.identify(&credentials));
             self.authenticating = Authenticating::AtMechanism(Box::pin(async { (None, answer) }));
             return None;

@@ -59,8 +59,8 @@ impl Task {
     /// Lets a CONNECT begin its wait, or rejects it. Returns the input that tells the connection which.
     pub(super) fn connect(&mut self, mut connect: Connect) -> Input<'static> {
         // Omit the address for operators, so that an address ban cannot lock them out of the console.
-        connect.login.address =
-            self.arrival.operator.is_none().then(|| self.arrival.peer.address.ip().to_canonical());
+        let is_operator = self.arrival.http_login.as_ref().is_some_and(|login| login.is_operator);
+        connect.login.address = (!is_operator).then(|| self.arrival.peer.address.ip().to_canonical());
         if self.context.replica.has_events() {
             connect.address = self.arrival.peer.address.to_string().try_into().ok().map(Box::new);
         }

@@ -4,7 +4,7 @@ use quartet_broker::ConnectionCommand;
 use quartet_connection::Input;
 use quartet_replica::ProposalPermit;
 
-use super::{Task, operator};
+use super::{Task, over_http};
 use crate::trace::packet_text;
 
 impl Task {
@@ -14,8 +14,8 @@ impl Task {
         mut command: ConnectionCommand,
         permit: Option<&mut ProposalPermit>,
     ) -> Option<Input<'static>> {
-        if let Some(login) = &self.arrival.operator {
-            operator::restrict(&mut command, login.reads_only);
+        if let Some(login) = &self.arrival.http_login {
+            over_http::restrict(&mut command, login.reads_only);
         }
         if let ConnectionCommand::Connect(connect) = command {
             return Some(self.connect(connect));

@@ -97,9 +97,9 @@ impl Refusals {
         self.run.lock().filter(|run| run.count >= MANY && run.at.elapsed() < PAUSE)
     }
 
-    /// Whether any connection is open.
-    pub fn has_connections(&self) -> bool {
-        self.open.load(Ordering::Relaxed) > 0
+    /// The number of open connections.
+    pub fn connections(&self) -> u64 {
+        self.open.load(Ordering::Relaxed)
     }
 }
 

@@ -1,6 +1,7 @@
 //! All TLS identities (certificate and key) of this node, and the task that reloads their files when they change.
 
-use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -25,6 +26,9 @@ const REMINDER: i64 = 86_400;
 /// All loaded identities: one for each TLS listener, and one for the cluster.
 pub struct Certificates {
     all: Mutex<Vec<Arc<TlsIdentity>>>,
+    /// The identities that a reload has replaced. Their revocation lists are followed for as long as connections depend on them.
+    retired: Mutex<Vec<Weak<TlsIdentity>>>,
+    versions_read: AtomicU64,
     metrics: Arc<Metrics>,
     /// The upcoming expiries that the last check found.
     pub ends: Mutex<Vec<CertificateEnd>>,
@@ -44,7 +48,13 @@ pub struct Renewal {
 impl Certificates {
     /// An empty set of certificates.
     pub fn new(metrics: Arc<Metrics>) -> Self {
-        Self { all: Mutex::default(), ends: Mutex::default(), metrics }
+        Self {
+            all: Mutex::default(),
+            retired: Mutex::default(),
+            versions_read: AtomicU64::new(0),
+            ends: Mutex::default(),
+            metrics,
+        }
     }
 
     /// Reads the files of a TLS identity, and watches them for changes from now on.
@@ -53,18 +63,42 @@ impl Certificates {
     /// The first problem found in the files.
     pub fn load(&self, config: Config) -> Result<Arc<TlsIdentity>, TlsFileError> {
         let identity = Arc::new(TlsIdentity::load(config)?);
-        self.report_end(&identity, ASN1Time::now());
-        self.all.lock().push(Arc::clone(&identity));
-        self.find_ends(ASN1Time::now());
+        self.replace(&[], vec![Arc::clone(&identity)]);
         Ok(identity)
     }
 
-    /// Reads all files again, and returns the replaced ones.
+    /// Watches the files of `coming` in place of those of `leaving`.
+    pub fn replace(&self, leaving: &[Arc<TlsIdentity>], coming: Vec<Arc<TlsIdentity>>) {
+        let now = ASN1Time::now();
+        for identity in leaving {
+            let list = identity.config.revocation_list.as_ref().map(|file| file.setting.as_str());
+            self.metrics.edge.forget_certificate(&identity.config.certificate.setting, list);
+            if identity.can_revoke() {
+                self.retired.lock().push(Arc::downgrade(identity));
+            }
+        }
+        for identity in &coming {
+            self.report_end(identity, now);
+        }
+        let mut all = self.all.lock();
+        all.retain(|identity| !is_among(identity, leaving));
+        all.extend(coming);
+        drop(all);
+        self.find_ends(now);
+    }
+
+    /// A number that grows whenever TLS files are put in force.
+    pub fn versions_read(&self) -> u64 {
+        self.versions_read.load(Ordering::Acquire)
+    }
+
+    /// Reads the files of all identities but `leaving` again, and returns the replaced ones.
     ///
     /// # Errors
     /// One error for each identity with unusable files. In that case no certificate is replaced.
-    pub fn reload(&self) -> Result<Vec<Renewal>, Vec<TlsFileError>> {
-        let all = self.all.lock().clone();
+    pub fn reload(&self, leaving: &[Arc<TlsIdentity>]) -> Result<Vec<Renewal>, Vec<TlsFileError>> {
+        let mut all = self.all.lock().clone();
+        all.retain(|identity| !is_among(identity, leaving));
         let (mut read, mut faults) = (Vec::new(), Vec::new());
         for identity in all {
             let stamps = FileStamps::of(identity.config.files());
@@ -118,7 +152,7 @@ impl Certificates {
     pub async fn follow(self: Arc<Self>) {
         loop {
             quartet_host::clock::tick(LOOK).await;
-            if self.all.lock().is_empty() {
+            if self.all.lock().is_empty() && self.retired.lock().is_empty() {
                 continue;
             }
             let all = Arc::clone(&self);
@@ -152,6 +186,22 @@ impl Certificates {
             self.report_end(&identity, now);
         }
         self.find_ends(now);
+        self.look_at_retired();
+    }
+
+    /// Files that cannot be read are no fault here, since the configuration may no longer name them.
+    fn look_at_retired(&self) {
+        self.retired.lock().retain(|identity| identity.strong_count() > 0);
+        let retired = Vec::from_iter(self.retired.lock().iter().filter_map(Weak::upgrade));
+        for identity in retired {
+            let stamps = FileStamps::of(identity.config.files());
+            if identity.watch.is_due(&stamps, false, Instant::now())
+                && let Ok(new) = TlsConfigs::read(&identity.config)
+            {
+                identity.put_in_force(new);
+                self.versions_read.fetch_add(1, Ordering::Release);
+            }
+        }
     }
 
     fn find_ends(&self, now: ASN1Time) {
@@ -182,6 +232,7 @@ impl Certificates {
             renewals.push(Renewal { setting: setting.clone(), from: old.to_string(), to: new.to_string() });
         }
         identity.put_in_force(new);
+        self.versions_read.fetch_add(1, Ordering::Release);
         self.report_end(identity, ASN1Time::now());
         renewals
     }
@@ -228,6 +279,10 @@ impl Certificates {
             revocation.due(now)
         );
     }
+}
+
+fn is_among(identity: &Arc<TlsIdentity>, others: &[Arc<TlsIdentity>]) -> bool {
+    others.iter().any(|other| Arc::ptr_eq(identity, other))
 }
 
 /// Whether a warning was given recently.

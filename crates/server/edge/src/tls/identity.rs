@@ -78,7 +78,7 @@ impl TlsIdentity {
     ///
     /// # Errors
     /// The first problem found in the files.
-    pub(super) fn load(config: Config) -> Result<Self, TlsFileError> {
+    pub fn load(config: Config) -> Result<Self, TlsFileError> {
         let (configurations, watch) = (TlsConfigs::read(&config)?, FileWatch::default());
         watch.note(configurations.stamps.clone(), Vec::new(), Instant::now());
         Ok(Self { config, in_force: ArcSwap::from_pointee(configurations), watch, warned: Mutex::default() })
@@ -97,6 +97,11 @@ impl TlsIdentity {
     /// Whether the identity has revocation lists.
     pub fn can_revoke(&self) -> bool {
         self.config.revocation_list.is_some()
+    }
+
+    /// Whether it was loaded with this configuration.
+    pub fn is_of(&self, config: &Config) -> bool {
+        self.config == *config
     }
 
     /// Whether the current revocation lists revoke any certificate in `chain`.

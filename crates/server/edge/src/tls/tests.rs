@@ -169,7 +169,7 @@ fn changed_certificate_files_are_reloaded_only_if_valid() {
     assert_eq!(metrics.edge.certificates_refused("listener.0.key"), 1, "told once");
     assert!(Arc::ptr_eq(&first, &identity.server()), "the old one holds");
     assert_eq!(certificates.refused()[0].path, own.join("a.key"));
-    let faults = certificates.reload().expect_err("refused, and said");
+    let faults = certificates.reload(&[]).expect_err("refused, and said");
     assert!(faults.len() == 1 && faults[0].to_string().contains("does not fit"), "{faults:?}");
     assert!(Arc::ptr_eq(&first, &identity.server()), "the old one still holds");
 
@@ -182,12 +182,12 @@ fn changed_certificate_files_are_reloaded_only_if_valid() {
     // A reload reads the files at once.
     let (certificate, key) = authority.issue(2000, 3002);
     authority.write(&certificate, &key);
-    let renewals = certificates.reload().expect("good");
+    let renewals = certificates.reload(&[]).expect("good");
     assert_eq!(renewals.len(), 1);
     assert_eq!(renewals[0].setting, "listener.0.certificate");
     assert!(renewals[0].from.contains("3001") && renewals[0].to.contains("3002"), "{renewals:?}");
     assert!(!Arc::ptr_eq(&second, &identity.server()));
-    assert_eq!(certificates.reload().expect("good"), [], "nothing is new");
+    assert_eq!(certificates.reload(&[]).expect("good"), [], "nothing is new");
 }
 
 #[test]
@@ -204,7 +204,7 @@ fn valid_renewal_is_picked_up_after_a_reload_failed_on_another_certificate() {
     let (certificate, key) = good.issue(2000, 3001);
     good.write(&certificate.repeat(2), &key);
     bad.write("", "");
-    certificates.reload().expect_err("refused");
+    certificates.reload(&[]).expect_err("refused");
     (0..2).for_each(|_| certificates.look(ASN1Time::now()));
     assert!(!Arc::ptr_eq(&first, &identity.server()));
 }

@@ -47,6 +47,7 @@ export default function access(_, signal) {
     return card(
       list.text ? `In force: ${count(list.rules, "rule")}` : "In force",
       list.text ? scrolling("The ACL in force", lines.join("\n")) : empty("There is no ACL, so every client may do everything."),
+      list.owner && h("p", `Its owner is ${escaped(list.owner)}.`),
       operator.mayChange &&
         h(
           "p",

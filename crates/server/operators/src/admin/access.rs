@@ -13,7 +13,8 @@ use quartet_admin::access::{
 };
 use quartet_admin::plan::{Draft, Prepare};
 use quartet_broker::Intent;
-use quartet_broker::{AccessState, EarlierAccess, LogIndex, UserGroups};
+use quartet_broker::{AccessState, EarlierAccess, LogIndex, UserGroups, text_digest};
+use quartet_configuration::acl_owner::{self, AclOwner};
 use quartet_replica::AccessLoad;
 use tonic::Status;
 
@@ -22,9 +23,27 @@ use super::decisions;
 use super::plan::{Prepared, shortened_list};
 use super::scan::in_turn;
 use super::service::{Service, refused};
+use crate::handle::Handle;
 
 fn in_force(service: &Service) -> AccessState {
     service.replica().access().borrow().clone()
+}
+
+/// The digest of the last version of this node's ACL file.
+fn own_file(node: &Handle) -> Option<u64> {
+    node.alarms.access_file.text.load().as_deref().map(|text| text_digest(text))
+}
+
+pub(super) fn owner_of_acl(node: &Handle) -> Option<AclOwner> {
+    node.replica.read(|broker| AclOwner::of(broker, own_file(node)))
+}
+
+/// The warning for an operator who loads this text, if that gives the ACL another owner.
+fn handover(node: &Handle, text: &str) -> Option<String> {
+    let refused = node.alarms.access_file.refused_text.load().as_deref().map(|text| text_digest(text));
+    let is_of_file =
+        [own_file(node), refused, node.replica.access().borrow().file].contains(&Some(text_digest(text)));
+    owner_of_acl(node)?.handover_to(if is_of_file { &AclOwner::File } else { &AclOwner::Operators })
 }
 
 /// Parses the text of an ACL that an operator wrote. The error has one line per problem.
@@ -43,8 +62,13 @@ fn parse_or_none(text: &str) -> Result<quartet_acl::AccessList, Status> {
 impl Perform<GetAccessList> for Service {
     async fn perform(&self, _: GetAccessList) -> Result<AccessList, Status> {
         let AccessState { list, loaded_at, .. } = in_force(self);
-        let (text, rules) = (list.text().to_owned(), list.len() as u64);
-        Ok(AccessList { cluster_id: self.cluster_id(), text, loaded: loaded_at.0, rules })
+        Ok(AccessList {
+            cluster_id: self.cluster_id(),
+            text: list.text().to_owned(),
+            loaded: loaded_at.0,
+            rules: list.len() as u64,
+            owner: owner_of_acl(&self.handle).map(|owner| owner.to_string()).unwrap_or_default(),
+        })
     }
 }
 
@@ -62,6 +86,21 @@ impl Prepare<LoadAccessList> for Service {
             return Err(refused(
                 "another list was loaded in the meantime; read it, and make your change to it",
             ));
+        }
+        // What a program has read and sends back changes nothing, not even the owner.
+        if text == old.text() {
+            let rules = old.len() as u64;
+            let same = AccessChanges {
+                added: Vec::new(),
+                removed: Vec::new(),
+                rules,
+                loaded: loaded_at.0,
+                empty_groups: Vec::new(),
+            };
+            return Ok(Draft {
+                preview: Some(same.clone()),
+                ..Draft::new(Vec::new(), Intent::default(), async { Ok(same) })
+            });
         }
         let (changes, list) =
             in_turn(move || parse(&text).map(|list| (old.changes_to(&list), list))).await??;
@@ -89,7 +128,8 @@ impl Prepare<ReplaceAccessList> for Service {
     async fn prepare(&self, request: ReplaceAccessList) -> Prepared<'_, AccessList> {
         let load =
             AccessLoad { text: request.text.into(), replaces: LogIndex(request.replaces), from_file: false };
-        let (old, text) = (in_force(self).list, Arc::clone(&load.text));
+        let old = in_force(self).list;
+        let text = Arc::clone(&load.text);
         // `load_access` refuses a text that cannot be read, and says why.
         let read = move || parse_or_none(&text).ok().map(|list| (old.changes_to(&list), list));
         let (changes, acl) = in_turn(read).await?.unzip();
@@ -97,9 +137,15 @@ impl Prepare<ReplaceAccessList> for Service {
             .into_iter()
             .flatten()
             .map(|(rule, count)| format!("{} {rule}", if count > 0 { '+' } else { '-' }));
-        let warnings = acl.iter().flat_map(|list| pitfalls::of(self.replica(), list)).collect();
+        let mut warnings = Vec::from_iter(acl.iter().flat_map(|list| pitfalls::of(self.replica(), list)));
+        warnings.extend(acl.as_ref().and_then(|list| handover(&self.handle, list.text())));
         let mut draft = Draft::new(shortened_list(lines), Intent { acl, ..Intent::default() }, async {
             self.replica().load_access(load).await.map_err(refused)?;
+            let note = acl_owner::note_key();
+            if self.replica().read(|broker| broker.registry().annotation(&note).is_some()) {
+                // The note names the digest of its list, so it has ended by itself unless the text is the same.
+                self.annotate(vec![note], None).await.ok();
+            }
             let list = in_force(self).list;
             match list.is_loaded() {
                 true => tracing::info!(rules = list.len(), "an operator has loaded another ACL"),

@@ -6,7 +6,6 @@ use quartet_admin::backlog::{
     RuleValues,
 };
 use quartet_admin::plan::{Draft, Prepare};
-use quartet_broker::Intent;
 use quartet_broker::{
     Broker, ClusterCommand, CollectorKind, MAX_QUEUE_RULES, QueueRule, Receiver, ReceiverKind, RuleHolder,
     SetQueueRule, WhenQueueFull, link_client_id, link_name_from_client_id,
@@ -17,8 +16,8 @@ use tonic::Status;
 
 use super::collectors::not_found;
 use super::links::no_such_link;
-use super::plan::{Prepared, differences};
-use super::resources::limits::spelled;
+use super::plan::Prepared;
+use super::resources::change_set::ChangeSet;
 use super::service::{Service, refused};
 use super::short_queues;
 use quartet_clients::internal_connection::ANSWER_TIMEOUT;
@@ -75,16 +74,18 @@ impl Service {
         change: impl Fn(Option<QueueRule>) -> Result<QueueRule, Status> + Send + Sync + 'a,
     ) -> Prepared<'a, backlog::QueueRule> {
         self.check_serving()?;
-        let before = self.replica().read(|broker| {
-            check_link(broker, &holder).map(|()| broker.receivers().queue_rules().get(&holder))
-        })?;
-        let rule = change(before)?;
-        let [old, new] = [before.unwrap_or_default(), rule].map(|rule| spelled(&holder, rule));
-        let lines = differences(&format!("limits of {:?}", shown(&holder, rule).name), &old, &new);
-        let intent = Intent { queue_rules: vec![(holder.clone(), rule)], ..Intent::default() };
+        let replica = self.replica();
+        replica.read(|broker| check_link(broker, &holder))?;
+        let (mut set, before) = replica
+            .read(|broker| (ChangeSet::new(replica, broker), broker.receivers().queue_rules().get(&holder)));
+        let after = change(before)?;
+        let backlog::QueueRule { holder: kind, name, .. } = shown(&holder, after);
+        let title = format!("limits of {name:?}");
+        let lines =
+            set.add_and_describe(&kind, [&name, &title], Some(&before.unwrap_or_default()), Some(&after))?;
         Ok(Draft::new(
             lines,
-            intent,
+            set.intent,
             async move { Ok(shown(&holder, self.set_rule(&holder, change).await?)) },
         ))
     }
@@ -259,18 +260,21 @@ pub fn shown(holder: &RuleHolder, rule: QueueRule) -> backlog::QueueRule {
             }
         }
     };
+    backlog::QueueRule { holder, name, values: rule_values(rule) }
+}
+
+pub(super) fn rule_values(rule: QueueRule) -> RuleValues {
     let amount = |most: u64, text: String| if most == u64::MAX { UNLIMITED.to_owned() } else { text };
     let age = |seconds: u32| {
         if seconds == u32::MAX { NEVER.to_owned() } else { Span::seconds(seconds.into()).to_string() }
     };
-    let values = RuleValues {
+    RuleValues {
         messages: rule.messages.map(|most| amount(most, most.to_string())),
         bytes: rule.bytes.map(|most| amount(most, ByteSize(most).to_string())),
         age: rule.age.map(age),
         when_full: rule.when_full.map(|rule| rule.name().to_owned()),
         rate: rule.rate.map(rate_in_words),
-    };
-    backlog::QueueRule { holder, name, values }
+    }
 }
 
 pub(super) fn rate_in_words(rate: u32) -> String {

@@ -3,16 +3,15 @@
 
 use quartet_broker::TenantEdit;
 use quartet_broker::{
-    Broker, Collector, CollectorKind, CollectorRules, LinkChange, Namespace, Receiver, WorkRules,
-    link_client_id,
+    Broker, Collector, CollectorKind, CollectorRules, Namespace, Receiver, WorkRules, link_client_id,
 };
 use quartet_packet::TopicFilter;
 use quartet_units::parse_span;
 use tonic::Status;
 
-use super::links::draft;
-use super::plan::{Prepared, differences};
-use super::resources::collectors::spelled;
+use super::links::SeenLink;
+use super::plan::Prepared;
+use super::resources::ResourceKind;
 use super::service::{Service, refused, topic_filter};
 
 /// The maximum length in bytes of a filter or topic in the rules of a stream or work queue. Every checkpoint writes these rules.
@@ -21,46 +20,44 @@ pub(super) const LONGEST_TOPIC: usize = 1024;
 impl Service {
     /// Adds a stream or a work queue. Does nothing if it exists with the same rules, and fails if it exists with other rules.
     pub(super) fn add_collector(&self, name: &str, rules: CollectorRules) -> Prepared<'_, ()> {
-        let (kind, word) = (rules.kind(), rules.kind().name());
+        let kind = rules.kind();
+        let word = kind.name();
         check_name(name, &rules)?;
-        self.change_collector(kind, name, |broker| match broker.receivers().collector(kind, name) {
-            Some(old) if old.rules() != rules => {
+        self.change_collector(kind, name, |broker| match kind.find(broker, name) {
+            Some(old) if old != rules => {
                 Err(refused(format!("the {word} {name} exists with other rules; see quartet {word} change")))
             }
-            Some(_) => Ok(LinkChange::Collect(rules)),
-            None => check_room(broker, kind, name).map(|()| LinkChange::Collect(rules)),
+            Some(_) => Ok(Some(rules)),
+            None => check_room(broker, kind, name).map(|()| Some(rules)),
         })
     }
 
-    /// Drafts the change to a stream or work queue that `plan` derives from the current state.
+    /// Drafts the change of a stream or work queue to the rules that `edit` derives from the current state. `None` removes it.
     pub(super) fn change_collector(
         &self,
         kind: CollectorKind,
         name: &str,
-        plan: impl FnOnce(&Broker) -> Result<LinkChange, Status>,
+        edit: impl FnOnce(&Broker) -> Result<Option<CollectorRules>, Status>,
     ) -> Prepared<'_, ()> {
-        let (replica, link) = (self.replica(), kind.internal_link_name(name));
         self.check_serving()?;
-        let (read_at, before, change) =
-            replica.read(|broker| (broker.index(), broker.inspect().link(&link), plan(broker)));
-        if let (Ok(LinkChange::Collect(rules)), Some((tenant, _))) = (&change, Namespace::split_name(name)) {
+        let replica = self.replica();
+        let (mut seen, before, after) = replica.read(|broker| {
+            (
+                SeenLink::new(replica, broker, &kind.internal_link_name(name)),
+                kind.find(broker, name),
+                edit(broker),
+            )
+        });
+        let after = after?;
+        if let Some(rules) = &after
+            && let Some((tenant, _)) = Namespace::split_name(name)
+        {
             check_name(name, rules)?;
             replica.read(|broker| super::tenants::referred_to(broker, tenant.0))?;
         }
-        if let Ok(LinkChange::Collect(CollectorRules::Queue(rules))) = &change {
-            replica.read(|broker| check_dead_letters(broker, rules, &[]))?;
-        }
-        let (change, old) =
-            (change?, replica.read(|broker| broker.receivers().collector(kind, name).map(Collector::rules)));
-        let new = if let LinkChange::Collect(rules) = &change { Some(rules) } else { None };
-        let [old, new] = [old.as_ref(), new].map(|rules| rules.map(spelled).unwrap_or_default());
-        Ok(draft(
-            replica,
-            differences(&format!("{} {name}", kind.name()), &old, &new),
-            link,
-            (read_at, before),
-            change,
-        ))
+        let title = format!("{} {name}", kind.name());
+        let lines = seen.set.add_and_describe(&kind, [name, &title], before.as_ref(), after.as_ref())?;
+        Ok(seen.into_draft(replica, lines))
     }
 }
 

@@ -23,7 +23,7 @@ use serde_json::json;
 use tonic::Status;
 
 use super::links::definition::stored_plan;
-use super::links::{draft, find, look_up, no_such_link};
+use super::links::{commit, find, look_up, no_such_link};
 use super::plan::Prepared;
 use super::retained::MAXIMUM_PAYLOAD;
 use super::service::{Service, refused};
@@ -206,6 +206,19 @@ fn lack_of_room(broker: &Broker, link: &LinkView, count: u64) -> Option<String> 
          queue drop one, so retry fewer with --count, or raise its limit",
         link.name
     ))
+}
+
+/// Drafts one change of what waits for a link. `before` is the link as read at `read_at`.
+fn draft(
+    replica: &Replica,
+    differences: Vec<String>,
+    name: String,
+    (read_at, before): (LogIndex, Option<LinkView>),
+    change: LinkChange,
+) -> Draft<'_, Intent, ()> {
+    Draft::new(differences, Intent::of_link(&name, change.clone()), async move {
+        commit(replica, &name, read_at, before.as_ref(), change).await
+    })
 }
 
 impl Prepare<ClearRefused> for Service {

@@ -14,18 +14,17 @@ use quartet_broker::Intent;
 use quartet_broker::{
     Broker, ClusterCommand, LinkChange, LinkView, LogIndex, QueueName, Receiver, ReceiverKind,
 };
-use quartet_clients::links::sparkplug::Newcomers;
-use quartet_link::LinkDefinition;
 use quartet_link::kafka::OffsetRange;
 use quartet_link_runner::RunnerState;
 use quartet_packet::Utf8String;
 use quartet_replica::Replica;
-use serde_json::Value;
 use tonic::Status;
 
 use super::collectors::has_rules;
-use super::plan::{Prepared, differences};
-use super::resources::links::spelled;
+use super::plan::Prepared;
+use super::resources::ResourceKind;
+use super::resources::change_set::ChangeSet;
+use super::resources::links::{LinkSpec, Links as LinkKind};
 use super::service::{Service, refused};
 use super::status::{milliseconds, node_name};
 use super::viewer::Viewer;
@@ -111,8 +110,8 @@ impl Prepare<ChangeLink> for Service {
 fn list(handle: &Handle) -> Vec<Link> {
     let status = handle.replica.status();
     let link = |report: LinkReport| {
-        let (waiting_messages, LinkReport { view, oldest, progress, losses, side_queues }) =
-            (report.waiting(), report);
+        let waiting_messages = report.waiting();
+        let LinkReport { view, oldest, progress, losses, side_queues } = report;
         let state = match (progress.as_ref().map(|progress| progress.state), view.runner) {
             _ if view.link.paused => LinkState::Paused,
             (Some(RunnerState::Connecting), _) | (None, None) => LinkState::Starting,
@@ -166,71 +165,87 @@ fn side_queue((tenant, side): (String, LinkReport)) -> SideQueue {
     }
 }
 
+/// A link, a stream or a work queue as a command has read it, and the changes that the command derives from that.
+pub(super) struct SeenLink {
+    pub(super) set: ChangeSet,
+    pub(super) view: Option<LinkView>,
+}
+
+impl SeenLink {
+    pub(super) fn new(replica: &Replica, broker: &Broker, stored_name: &str) -> Self {
+        Self { set: ChangeSet::new(replica, broker), view: broker.inspect().link(stored_name) }
+    }
+
+    /// A command makes one change at most. The log ignores it if the link has changed since it was read.
+    pub(super) fn into_draft(self, replica: &Replica, differences: Vec<String>) -> Draft<'_, Intent, ()> {
+        let Self { set, view } = self;
+        let read_at = set.read_at;
+        let changes = set.intent.links.clone();
+        Draft::new(differences, set.intent, async move {
+            for (name, change) in changes {
+                commit(replica, &name, read_at, view.as_ref(), change).await?;
+            }
+            Ok(())
+        })
+    }
+}
+
+/// Reads a link for a command that changes it.
+fn see(handle: &Handle, name: &str) -> Result<(SeenLink, Option<LinkSpec>), Status> {
+    let is_link = look_up(handle, name)?.1.is_some();
+    let replica = &handle.replica;
+    let (mut seen, spec) =
+        replica.read(|broker| (SeenLink::new(replica, broker, name), LinkKind.find(broker, name)));
+    seen.view = seen.view.filter(|_| is_link);
+    Ok((seen, spec.filter(|_| is_link)))
+}
+
 /// Drafts a change of a link. Repeating a request changes nothing.
 fn change(handle: &Handle, request: ChangeLink) -> Prepared<'_, ChangedLink> {
-    let seen = look_up(handle, &request.name)?;
+    let seen = see(handle, &request.name)?;
     change_from(handle, request, seen)
 }
 
 fn change_from(
     handle: &Handle,
     request: ChangeLink,
-    (read_at, before): (LogIndex, Option<LinkView>),
+    (mut seen, before): (SeenLink, Option<LinkSpec>),
 ) -> Prepared<'_, ChangedLink> {
-    let (replica, name) = (&handle.replica, request.name.as_str());
-    let change = match (request.action(), &before) {
+    let replica = &handle.replica;
+    let name = request.name.as_str();
+    let after = match (request.action(), &before) {
         (LinkAction::Unknown, _) => {
             return Err(Status::invalid_argument("this node does not know this action"));
         }
         (LinkAction::Add | LinkAction::Replace, _) => {
-            let plan = definition::checked_plan(replica, &request, before.as_ref())?;
-            replica.read(|broker| {
-                if let Some(stream) = &plan.definition.from_stream {
-                    super::streams::find(broker, stream).map_err(|status| refused(status.message()))?;
-                }
-
-                definition::define(broker, &plan, before.as_ref(), &Newcomers::default())
-            })?
+            let definition = definition::checked_plan(replica, &request, seen.view.as_ref())?.definition;
+            if let Some(stream) = &definition.from_stream {
+                replica
+                    .read(|broker| super::streams::find(broker, stream).map(drop))
+                    .map_err(|why| refused(why.message()))?;
+            }
+            Some(LinkSpec::defined(before.as_ref(), definition))
         }
         (_, None) => return Err(no_such_link(name)),
-        (LinkAction::Pause, _) => LinkChange::Pause,
-        (LinkAction::Resume, _) => LinkChange::Resume,
-        (LinkAction::Remove, _) => LinkChange::Remove,
+        (action @ (LinkAction::Pause | LinkAction::Resume), Some(before)) => {
+            let mut after = before.clone();
+            after.is_paused = action == LinkAction::Pause;
+            Some(after)
+        }
+        (LinkAction::Remove, _) => None,
     };
-    let (last_seen, added, [old, new]) =
-        (find(handle, name), before.is_none(), values(before.as_ref(), &change));
-    let lines = differences(&format!("link {name}"), &old, &new);
-    let draft = draft(replica, lines, name.to_owned(), (read_at, before), change);
-    Ok(draft.map(move |()| ChangedLink {
+    let last_seen = find(handle, name);
+    let added = before.is_none();
+    let lines = seen.set.add_and_describe(
+        &LinkKind,
+        [name, &format!("link {name}")],
+        before.as_ref(),
+        after.as_ref(),
+    )?;
+    Ok(seen.into_draft(replica, lines).map(move |()| ChangedLink {
         link: find(handle, &request.name).or(last_seen).unwrap_or_default(),
         added,
     }))
-}
-
-/// A link before and after a change, as `quartet export` spells it.
-fn values(before: Option<&LinkView>, change: &LinkChange) -> [Value; 2] {
-    let (old, is_paused) = before.map_or(("", false), |view| (&*view.link.definition, view.link.paused));
-    let after = match change {
-        LinkChange::Define { definition, .. } => (&**definition, is_paused),
-        LinkChange::Remove => ("", false),
-        _ => (old, *change == LinkChange::Pause),
-    };
-    [(old, is_paused), after].map(|(text, is_paused)| {
-        LinkDefinition::from_json(text).map_or(Value::Null, |read| spelled(read, is_paused, None))
-    })
-}
-
-/// Drafts one change of a link, a stream or a work queue, by its stored name.
-pub(super) fn draft(
-    replica: &Replica,
-    differences: Vec<String>,
-    name: String,
-    (read_at, before): (LogIndex, Option<LinkView>),
-    change: LinkChange,
-) -> Draft<'_, Intent, ()> {
-    Draft::new(differences, Intent::of_link(&name, change.clone()), async move {
-        commit(replica, &name, read_at, before.as_ref(), change).await
-    })
 }
 
 pub(super) fn find(handle: &Handle, name: &str) -> Option<Link> {

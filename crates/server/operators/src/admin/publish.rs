@@ -41,7 +41,7 @@ impl HttpPublisher {
 
     /// Hashes an idempotency key together with the publisher's name. Operator names contain no NUL, so a user and an operator with the same
     /// name get different hashes.
-    fn hash_key(&self, key: &[u8]) -> [u8; 16] {
+    pub(crate) fn hash_key(&self, key: &[u8]) -> [u8; 16] {
         match self {
             Self::Operator(name) => truncated_sha256(&[name.as_bytes(), b"\n", key].concat()),
             Self::User(identity, ..) => {
@@ -67,7 +67,18 @@ impl Service {
         key: Option<&[u8]>,
         message: Message,
     ) -> PublishResult {
-        let (mut results, pending) = self.build_commands(publisher, vec![(key, message)]);
+        self.publish_within(publisher, key, message, UNKEYED_FOR).await
+    }
+
+    /// Like `publish`, for a message that must never be published if that takes more than `seconds`.
+    pub(crate) async fn publish_within(
+        &self,
+        publisher: &HttpPublisher,
+        key: Option<&[u8]>,
+        message: Message,
+        seconds: u32,
+    ) -> PublishResult {
+        let (mut results, pending) = self.build_commands(publisher, vec![(key, message)], seconds);
         self.publish_in_rounds(pending, |place, outcome| results[place] = Ok(Some(outcome))).await;
         results.remove(0)
     }
@@ -78,7 +89,7 @@ impl Service {
         publisher: &HttpPublisher,
         messages: Vec<(Option<&[u8]>, Message)>,
     ) -> Vec<PublishResult> {
-        let (mut results, mut pending) = self.build_commands(publisher, messages);
+        let (mut results, mut pending) = self.build_commands(publisher, messages, UNKEYED_FOR);
         let is_single = pending.len() == 1;
         match pending.pop_if(|(_, publish)| is_single && self.fits_a_group(publish)) {
             Some((place, publish)) => results[place] = Ok(self.publish_in_group(publish).await.ok()),
@@ -97,13 +108,14 @@ impl Service {
         &self,
         publisher: &HttpPublisher,
         messages: Vec<(Option<&[u8]>, Message)>,
+        valid_for: u32,
     ) -> (Vec<PublishResult>, Vec<(usize, PublishOnce)>) {
         let mut results = vec![Ok(None); messages.len()];
         let mut pending = Vec::new();
         if !self.handle.context.serves() {
             return (results, pending);
         }
-        let valid_until = self.replica().time().plus_seconds(UNKEYED_FOR);
+        let valid_until = self.replica().time().plus_seconds(valid_for);
         for (place, (key, message)) in messages.into_iter().enumerate() {
             match self.build_command(publisher, key, message, valid_until) {
                 Ok(command)

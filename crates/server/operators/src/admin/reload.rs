@@ -17,7 +17,11 @@ impl Perform<Reload> for Service {
         // The reload reads files, so run it on a blocking thread.
         let read = spawn_blocking(move || reload.now()).await;
         let read = read.map_err(|error| Status::internal(error.to_string()))?.map_err(refused)?;
-        Ok(Reloaded { changes: read.changes.into_iter().map(change).collect(), files_read: read.files_read })
+        Ok(Reloaded {
+            changes: read.changes.into_iter().map(change).collect(),
+            files_read: read.files_read,
+            kept: read.kept,
+        })
     }
 }
 

@@ -1,18 +1,23 @@
-//! Lists, compares and changes the resources (users, links, settings and so on) that `quartet apply` declares in a file. Each kind has a
-//! module that implements [`ResourceKind`].
+//! The resources that operators change: the ACL, settings, tenants, streams, work queues, links, limits and users. Each kind has a module
+//! with one typed description, its *spec*, and one function that lists the changes between two specs.
 //!
 //! ```text
-//!   the file's value ─► the handler's own checks ─► spelled as in an export ─► equal to the present one? ─► the switch, or its operation
+//!   a section of a file ─► resolve ─┐                                 ┌─► the plan: losses and warnings
+//!                                   ├─► spec ─► changes ─► ChangeSet ─┼─► the audit trail
+//!   a command edits the present one ┘    │                            └─► the log
+//!                                        └─► spell ─► an export, and the lines of a plan
 //! ```
 
 mod acl;
 mod applied_file;
+pub(super) mod change_set;
 pub(super) mod collectors;
 mod compare;
 pub(super) mod declared_secrets;
 pub(super) mod limits;
 pub(super) mod links;
 mod owners;
+mod rest;
 mod settings;
 mod stage;
 mod switch;
@@ -21,37 +26,70 @@ pub(super) mod users;
 
 use std::collections::BTreeMap;
 
-use futures::future::BoxFuture;
 use quartet_admin::Perform;
-use quartet_admin::plan::reason_to_need_force;
-use quartet_admin::resources::{
-    Applied, ApplyResources, Difference, Kind, ListResources, Resource, Resources,
-};
+use quartet_admin::resources::{Kind, ListResources, Resource, Resources};
 use quartet_broker::{AnnotationKey, Broker, CollectorKind, Page, RegistryChange, Settings};
 use quartet_replica::Replica;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::registry::Annotations;
-use super::service::{Service, refused};
-use switch::Together;
+use super::service::Service;
+use crate::handle::Handle;
+use change_set::{Change, ChangeSet};
 
-/// How `quartet apply` reads, compares and changes one kind of resource. Values are JSON in the form of an export, and null means that the
-/// resource does not exist.
-trait ResourceKind: Send + Sync {
-    /// Returns a page of the names of existing resources, starting after `from`.
-    fn list_names(&self, broker: &Broker, from: &str) -> Page<String>;
+/// How the resources of one kind are described and changed. A spec of `None` means that the resource does not exist.
+pub(super) trait ResourceKind: Catalogue {
+    type Spec;
 
-    fn current_value(&self, broker: &Broker, name: &str) -> Value;
+    fn find(&self, broker: &Broker, name: &str) -> Option<Self::Spec>;
 
-    /// Returns the value that the resource would have after the change, and why that needs force even if it costs no message.
-    fn value_after_change(
+    /// The spec as an export has it.
+    fn spell(&self, spec: &Self::Spec) -> Value;
+
+    /// Reads what `spell` has written.
+    fn read(&self, replica: &Replica, name: &str, value: &Value) -> Result<Self::Spec, Status>;
+
+    /// Checks a section of a file, and returns the spec that it asks for. Its value is null if the file removes the resource.
+    fn resolve(
         &self,
         outlook: &mut Outlook,
-        resource: &Resource,
-        before: &Value,
-    ) -> Result<(Value, Option<String>), Status>;
+        section: &Resource,
+        before: Option<&Self::Spec>,
+    ) -> Result<Resolved<Self::Spec>, Status>;
+
+    /// The changes that lead from one spec to another, when they are made after those in `earlier`.
+    fn changes(
+        &self,
+        earlier: &ChangeSet,
+        name: &str,
+        before: Option<&Self::Spec>,
+        after: Option<&Self::Spec>,
+    ) -> Result<Vec<Change>, Status>;
+
+    fn spell_or_null(&self, spec: Option<&Self::Spec>) -> Value {
+        spec.map_or(Value::Null, |spec| self.spell(spec))
+    }
+}
+
+/// What a section of a file asks for.
+pub(super) struct Resolved<S> {
+    after: Option<S>,
+    /// Why that needs force, even if it costs no message.
+    risk: Option<String>,
+}
+
+impl<S> Resolved<S> {
+    fn harmless(after: Option<S>) -> Self {
+        Self { after, risk: None }
+    }
+}
+
+/// What `quartet apply` asks of a kind besides its specs: names, owners and room.
+pub(super) trait Catalogue: Send + Sync {
+    /// Returns a page of the names of existing resources, starting after `from`.
+    fn list_names(&self, broker: &Broker, from: &str) -> Page<String>;
 
     /// Runs the checks that are cheaper for all resources of a request together. Returns the error messages by resource name.
     fn check_batch(
@@ -75,30 +113,51 @@ trait ResourceKind: Send + Sync {
     fn remaining_capacity(&self, _broker: &Broker, _settings: &Settings) -> usize {
         usize::MAX
     }
+}
 
-    /// Adds a change to those that are planned or made together. `after` is the value that `value_after_change` has returned.
-    fn add_to_switch(
+/// Any kind, with its specs spelled as JSON, in which they travel between the command and the nodes.
+trait SpelledKind: Catalogue {
+    fn current_value(&self, broker: &Broker, name: &str) -> Value;
+
+    /// The value before, the value that the section asks for, and why that needs force.
+    fn compare(
         &self,
-        together: &mut Together,
-        name: &str,
-        before: &Value,
-        after: &Value,
-    ) -> Result<(), Status>;
+        outlook: &mut Outlook,
+        section: &Resource,
+    ) -> Result<(Value, Value, Option<String>), Status>;
 
-    /// Applies `changes` to the cluster one by one, and returns warnings for the operator.
-    fn apply_changes<'a>(
-        &'a self,
-        service: &'a Service,
-        changes: &'a [(Resource, Difference)],
-        force: bool,
-    ) -> BoxFuture<'a, Result<Vec<String>, Status>>;
+    /// Adds the changes that give the resource a value that `compare` has returned.
+    fn add_changes(&self, set: &mut ChangeSet, name: &str, after: &Value) -> Result<(), Status>;
+}
+
+impl<K: ResourceKind> SpelledKind for K {
+    fn current_value(&self, broker: &Broker, name: &str) -> Value {
+        self.spell_or_null(self.find(broker, name).as_ref())
+    }
+
+    fn compare(
+        &self,
+        outlook: &mut Outlook,
+        section: &Resource,
+    ) -> Result<(Value, Value, Option<String>), Status> {
+        let before = outlook.replica().read(|broker| self.find(broker, &section.name));
+        let Resolved { after, risk } = self.resolve(outlook, section, before.as_ref())?;
+        Ok((self.spell_or_null(before.as_ref()), self.spell_or_null(after.as_ref()), risk))
+    }
+
+    fn add_changes(&self, set: &mut ChangeSet, name: &str, after: &Value) -> Result<(), Status> {
+        let before = set.replica.read(|broker| self.find(broker, name));
+        let after = if after.is_null() { None } else { Some(self.read(&set.replica, name, after)?) };
+        set.add_difference(self, name, before.as_ref(), after.as_ref())
+    }
 }
 
 /// The cluster's expected state when a resource is applied, including the file's earlier changes.
-struct Outlook {
-    replica: Replica,
+pub(super) struct Outlook {
+    node: Handle,
+    /// The owner of the file.
+    owner: String,
     settings: Settings,
-
     /// See `CompareResources::pruned`.
     pruned: BTreeMap<String, u64>,
     warnings: Vec<String>,
@@ -106,7 +165,13 @@ struct Outlook {
     notes: Annotations,
 }
 
-fn handler_for(kind: Kind) -> Box<dyn ResourceKind> {
+impl Outlook {
+    fn replica(&self) -> &Replica {
+        &self.node.replica
+    }
+}
+
+fn handler_for(kind: Kind) -> Box<dyn SpelledKind> {
     match kind {
         Kind::Acl => Box::new(acl::Acl),
         Kind::Setting => Box::new(settings::ClusterSettings),
@@ -135,78 +200,7 @@ impl Perform<ListResources> for Service {
     }
 }
 
-impl Perform<ApplyResources> for Service {
-    async fn perform(&self, request: ApplyResources) -> Result<Applied, Status> {
-        let kind = request.kind;
-        let owner = request.owner.clone();
-        let force = request.force;
-        let rules = handler_for(kind);
-        self.check_ready_and_commit_noop(&owner).await?;
-        let compare::Changes { mut changes, before, after } = self.changes_of(request).await?;
-        if !force
-            && let Some(why) = reason_to_need_force(
-                &self
-                    .losses_of(compare::results(kind, changes.iter().map(|(one, change)| (one, change))))
-                    .await?,
-            )
-        {
-            return Err(refused(format!("{}: {why}. That needs --force", kind.section())));
-        }
-        self.annotate_each(before).await?;
-        let mut shared = BTreeMap::<_, Vec<_>>::new();
-        for (resource, Difference { before, owners, .. }) in &changes {
-            if let Some(owners) = owners {
-                shared
-                    .entry(owners.join(" "))
-                    .or_default()
-                    .extend(rules.owner_annotation_key(&resource.name, before));
-            }
-        }
-        for (owners, keys) in shared {
-            self.annotate(keys, Some(&owners)).await?;
-        }
-        changes.retain(|(_, change)| change.before != change.after);
-        let warnings = self.apply_and_record_owner(&*rules, &changes, &owner, force).await?;
-        self.annotate_each(after).await?;
-        Ok(Applied { warnings })
-    }
-}
-
 impl Service {
-    /// Applies `changes`, and records `owner` as the owner of newly created resources.
-    async fn apply_and_record_owner(
-        &self,
-        rules: &dyn ResourceKind,
-        changes: &[(Resource, Difference)],
-        owner: &str,
-        force: bool,
-    ) -> Result<Vec<String>, Status> {
-        let origin = |name: &str, value: &Value| {
-            if value.is_null() { None } else { rules.owner_annotation_key(name, value) }
-        };
-        let origins = Vec::from_iter(
-            changes
-                .iter()
-                .map(|(Resource { name, .. }, change)| {
-                    (name, origin(name, &change.before), origin(name, &change.after))
-                })
-                .filter(|(_, before, after)| before != after),
-        );
-        // Record the owner before creating anything, so that an interruption leaves no resource that `--prune` cannot find.
-        self.annotate(origins.iter().filter_map(|(.., after)| after.clone()).collect(), Some(owner)).await?;
-        let made = rules.apply_changes(self, changes, force).await;
-        let outdated = origins.into_iter().filter_map(|(name, before, after)| match &made {
-            Ok(_) => before,
-            Err(unknown) if unknown.code() == Code::Unavailable => None,
-            Err(_) => after.filter(|after| {
-                origin(name, &self.replica().read(|broker| rules.current_value(broker, name))).as_ref()
-                    != Some(after)
-            }),
-        });
-        self.annotate(outdated.collect(), None).await?;
-        made
-    }
-
     /// Fails with `UNAVAILABLE` unless this node is serving. That code makes the CLI try another node.
     fn check_serving_or_unavailable(&self) -> Result<(), Status> {
         self.check_serving().map_err(|why| Status::unavailable(why.message()))

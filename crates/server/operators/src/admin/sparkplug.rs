@@ -31,7 +31,7 @@ impl Perform<AskRebirth> for Service {
         }
         let topic = request.topic.as_str().to_owned();
         match self.publish(&HttpPublisher::Operator(String::new()), None, request).await? {
-            Some(PublishOutcome::Published | PublishOutcome::Repeated) => Ok(RebirthAsked { topic }),
+            Some(PublishOutcome::Published(_) | PublishOutcome::Repeated) => Ok(RebirthAsked { topic }),
             _ => Err(refused(
                 "the cluster has not confirmed the request; see quartet cluster status, and try again",
             )),

@@ -51,7 +51,8 @@ pub(super) fn node(handle: &Handle, cluster_id: String) -> Node {
         Role::Stopped => nodes::Role::Stopped,
     };
     let is_loading = status.serving == Serving::Forming && handle.replica.is_formatted();
-    let serving = status.serving.is_yes();
+    let is_held = status.serving.is_yes() && handle.life.holds_clients();
+    let serving = status.serving.is_yes() && !is_held;
     let members = status.members.iter().map(|member| KnownMember {
         node_id: member.node.0,
         name: member.name.clone(),
@@ -100,6 +101,7 @@ pub(super) fn node(handle: &Handle, cluster_id: String) -> Node {
         serving,
         not_serving_reason: match (serving, is_loading) {
             (true, _) => String::new(),
+            (false, _) if is_held => nodes::HELD_BY_DEV.to_owned(),
             (false, true) => LOADING.to_owned(),
             (false, false) => status.serving.reason().to_owned(),
         },

@@ -7,7 +7,7 @@ use quartet_admin::streams::{
     Streams,
 };
 use quartet_broker::{
-    Broker, CollectorKind, CollectorRules, LinkChange, LinkView, MessageStream, StreamRules, Timestamp,
+    Broker, CollectorKind, CollectorRules, LinkView, MessageStream, StreamRules, Timestamp,
 };
 use quartet_link::LinkDefinition;
 use quartet_units::parse_size;
@@ -56,8 +56,7 @@ impl Prepare<AddStream> for Service {
 
 impl Prepare<ChangeStream> for Service {
     async fn prepare(&self, ChangeStream { name, body }: ChangeStream) -> Prepared<'_, Stream> {
-        let change =
-            |broker: &Broker| edited(find(broker, &name)?.rules.clone(), body).map(LinkChange::Collect);
+        let change = |broker: &Broker| edited(find(broker, &name)?.rules.clone(), body).map(Some);
         Ok(self.change_collector(KIND, &name, change)?.then(|()| self.perform(GetStream { name })))
     }
 }
@@ -76,7 +75,7 @@ impl Prepare<RemoveStream> for Service {
                 "the link {} reads this stream, and would get nothing more; remove it first",
                 view.name
             ))),
-            None => Ok(LinkChange::Remove),
+            None => Ok(None),
         };
         Ok(self.change_collector(KIND, &name, plan)?.map(|()| last_seen))
     }
@@ -167,7 +166,8 @@ fn changed(
 fn shown(stream: &MessageStream, broker: &Broker, caller: &Caller) -> Option<Stream> {
     let date =
         |time: Option<Timestamp>| Clock::of(broker).end(time.map(|time| broker.calendar().date_of(time)));
-    let (rules, positions) = (&stream.rules, stream.positions());
+    let rules = &stream.rules;
+    let positions = stream.positions();
     Some(Stream {
         name: caller.seen_name(&stream.name)?.to_owned(),
         filters: rules.filters.iter().map(|filter| caller.seen_filter(filter.as_str())).collect(),

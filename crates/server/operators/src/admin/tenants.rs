@@ -18,13 +18,13 @@ use quartet_broker::{
     Broker, Expects, MAX_TENANTS, RegistryChange, RejectReason, Tenant, TenantEdit, Unchanged,
 };
 use quartet_units::words;
-use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 
 use super::plan::{Prepared, differences};
 use super::registry::Reach;
-use super::resources::tenants::value_of;
+use super::resources::ResourceKind;
+use super::resources::tenants::{TenantSpec, Tenants};
 use super::scan::in_turn;
 use super::service::{Service, refused};
 use super::streams::reading_link;
@@ -38,7 +38,8 @@ const POLL: Duration = Duration::from_millis(10);
 impl Prepare<AddTenant> for Service {
     async fn prepare(&self, AddTenant { body }: AddTenant) -> Prepared<'_, ChangedTenant> {
         let edit = TenantEdit { expects: Expects::Absent, ..fields::edit(&body)? };
-        let (replica, name) = (self.replica().clone(), body.name);
+        let replica = self.replica().clone();
+        let name = body.name;
         if let Some((_, why)) =
             in_turn(move || new_names::obstacles(&replica, [name].into())).await?.pop_first()
         {
@@ -87,10 +88,8 @@ impl Prepare<RemoveTenant> for Service {
                 link.name
             )));
         }
-        let (deleted, change) = (
-            replica.read(|broker| contents(broker, &tenant, 0)),
-            RegistryChange::RemoveTenant { id: tenant.id, deletes: force },
-        );
+        let deleted = replica.read(|broker| contents(broker, &tenant, 0));
+        let change = RegistryChange::RemoveTenant { id: tenant.id, deletes: force };
         let lines = vec![format!("- tenant {name}")];
         let mut has =
             Vec::from_iter((!deleted.is_empty()).then(|| format!("the tenant has {}", deleted.join(", "))));
@@ -103,7 +102,8 @@ impl Prepare<RemoveTenant> for Service {
                     .to_owned(),
             );
         }
-        let (id, audited) = (tenant.id, ("tenant remove", name.clone()));
+        let id = tenant.id;
+        let audited = ("tenant remove", name.clone());
         let explain = move |Unchanged { why, .. }| match why == RejectReason::InUse {
             true => refused(format!(
                 "removing {name} deletes {}; add --force for that, or keep them with quartet tenant disable",
@@ -129,24 +129,27 @@ impl Service {
         let name = edit.name.clone();
         let (before, after) = match (self.replica().read(|broker| named(broker, &name)), edit.expects) {
             (Err(missing), Expects::Present) => return Err(missing),
-            (Err(_), _) => (Value::Null, json!({})),
-            (Ok(tenant), _) => {
-                (value_of(&tenant), value_of(&edit.clone().applied_to(Tenant::clone(&tenant))))
-            }
+            (Err(_), _) => (None, TenantSpec::default()),
+            (Ok(tenant), _) => (
+                Some(TenantSpec::of(&tenant)),
+                TenantSpec::of(&edit.clone().applied_to(Tenant::clone(&tenant))),
+            ),
         };
+        let lines = differences(
+            &format!("tenant {name}"),
+            &Tenants.spell_or_null(before.as_ref()),
+            &Tenants.spell(&after),
+        );
+        // The log gets the edit and not the difference, because this node may lag: a tenant must be disabled even if it seems to be.
         let intent = Intent { tenants: vec![edit.clone()], ..Intent::default() };
-        Ok(Draft::new(differences(&format!("tenant {name}"), &before, &after), intent, async move {
+        Ok(Draft::new(lines, intent, async move {
             let warnings = self.edit_tenants(action, vec![edit]).await?;
             Ok(ChangedTenant { tenant: self.tenant(&name)?, warnings })
         }))
     }
 
     /// Commits all tenant edits in one log entry, and returns warnings for the operator.
-    pub(super) async fn edit_tenants(
-        &self,
-        action: &str,
-        edits: Vec<TenantEdit>,
-    ) -> Result<Vec<String>, Status> {
+    async fn edit_tenants(&self, action: &str, edits: Vec<TenantEdit>) -> Result<Vec<String>, Status> {
         let subject = Vec::from_iter(edits.iter().map(fields::in_words)).join(", ");
         let names = Vec::from_iter(edits.iter().map(|edit| edit.name.clone()));
         let new = self

@@ -23,11 +23,10 @@ use quartet_broker::{
 use quartet_units::words;
 use tonic::Status;
 
-use super::clock::Clock;
 use super::plan::{Prepared, differences, shortened_list};
 use super::registry::Reach;
 use super::resources::declared_secrets;
-use super::resources::users::spelled;
+use super::resources::users::spec_of;
 use super::service::{Service, refused};
 use super::user_fields;
 use quartet_authentication::scram_keys::ScramKeys;
@@ -76,8 +75,9 @@ impl Service {
         user_fields::check(&fields).map_err(Status::invalid_argument)?;
         self.clock().read_future_end(fields.until.as_deref()).map_err(Status::invalid_argument)?;
         self.check_heirs(from_ref(&fields)).await?;
-        let (subject, secret, first) =
-            (user_fields::in_words(&fields), generate(&mut fields), self.first_user_warning());
+        let subject = user_fields::in_words(&fields);
+        let secret = generate(&mut fields);
+        let first = self.first_user_warning();
         let (edit, moves) = self.edit_of(&fields, secrets).await?;
         let edit = UserEdit { expects: Expects::Absent, ..edit };
         let reach = if self.replica().read(|broker| import::grants(broker, &edit)) {
@@ -238,8 +238,8 @@ impl Prepare<RemoveUser> for Service {
             None => RegistryChange::RemoveUser(name.as_str().into()),
         };
         let has_other_source = self.has_other_source(&name);
-        let (lines, asked) =
-            (self.user(&name).map(|_| format!("- user {name:?}")).into_iter().collect(), name.clone());
+        let lines = Vec::from_iter(self.user(&name).map(|_| format!("- user {name:?}")));
+        let asked = name.clone();
         let explain = move |Unchanged { why, .. }| {
             if why == RejectReason::OutOfScope { out_of_scope(&asked) } else { self.missing_user(&asked) }
         };
@@ -341,8 +341,8 @@ impl Service {
         if !user_fields::is_slow(fields) {
             return user_fields::hash(fields, None).map_err(Status::internal);
         }
-        let (fields, present) =
-            (fields.clone(), self.replica().read(|broker| secrets_of(broker, &fields.name)));
+        let fields = fields.clone();
+        let present = self.replica().read(|broker| secrets_of(broker, &fields.name));
         let hash = self
             .handle
             .context
@@ -443,7 +443,7 @@ impl Service {
         }
         Some(format!(
             "this is the first user: from now on a listener with anonymous = \"until-first-user\" refuses anonymous clients. {}. To admit them, \
-             write anonymous = \"allow\" there and restart the node. A client that gets a user instead is refused while its anonymous \
+             write anonymous = \"allow\" there and run quartet reload. A client that gets a user instead is refused while its anonymous \
              session exists: end that with quartet client delete ID",
             self.replica().read(anonymous_clients)
         ))
@@ -503,8 +503,7 @@ fn differences_of(broker: &Broker, edit: &UserEdit) -> Vec<String> {
         (Some(user), _) => &**user,
     };
     let after = edit.clone().applied_to(Some(before), broker.date());
-    let [old, new] = [before, &after]
-        .map(|user| spelled(user, broker.registry().tenants().name_of(user.tenant), Clock::of(broker)));
+    let [old, new] = [before, &after].map(|user| serde_json::json!(spec_of(broker, user)));
     let mut lines = differences(&title, &old, &new);
     let [had, has] = [before, &after].map(|user| Vec::from_iter(user.secrets(broker.date())));
     if has.iter().any(|secret| !had.contains(secret)) {

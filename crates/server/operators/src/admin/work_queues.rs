@@ -7,7 +7,7 @@ use quartet_admin::work_queues::{
     WorkValues, Worker,
 };
 use quartet_broker::{
-    Broker, CollectorKind, CollectorRules, JobKey, LinkChange, QueueWarning, Timestamp, WorkRules, WorkView,
+    Broker, CollectorKind, CollectorRules, JobKey, QueueWarning, Timestamp, WorkRules, WorkView,
 };
 use quartet_packet::{Topic, matches};
 use quartet_replica::Replica;
@@ -64,7 +64,7 @@ impl Prepare<ChangeWorkQueue> for Service {
     async fn prepare(&self, ChangeWorkQueue { name, body }: ChangeWorkQueue) -> Prepared<'_, WorkQueue> {
         let plan = |broker: &Broker| {
             let queue = broker.receivers().work_queue(&name).ok_or_else(|| not_found(KIND, &name))?;
-            changed(queue.rules.clone(), &body).map(LinkChange::Collect)
+            changed(queue.rules.clone(), &body).map(Some)
         };
         Ok(self.change_collector(KIND, &name, plan)?.then(|()| self.perform(GetWorkQueue { name })))
     }
@@ -73,7 +73,7 @@ impl Prepare<ChangeWorkQueue> for Service {
 impl Prepare<RemoveWorkQueue> for Service {
     async fn prepare(&self, RemoveWorkQueue { name }: RemoveWorkQueue) -> Prepared<'_, WorkQueue> {
         let last_seen = self.perform(GetWorkQueue { name: name.clone() }).await?;
-        Ok(self.change_collector(KIND, &name, |_| Ok(LinkChange::Remove))?.map(|()| last_seen))
+        Ok(self.change_collector(KIND, &name, |_| Ok(None))?.map(|()| last_seen))
     }
 }
 
@@ -114,7 +114,8 @@ fn changed(mut rules: WorkRules, values: &WorkValues) -> Result<CollectorRules, 
             .ok_or_else(|| wrong("key", text, "none, all, publisher, topic, or a level from topic.1 on"))?;
     }
     if window.as_deref() == Some("default") {
-        (rules.window, rules.one_in_doubt) = (USUAL_WINDOW, true);
+        rules.window = USUAL_WINDOW;
+        rules.one_in_doubt = true;
     } else if let Some(text) = window {
         rules.one_in_doubt = false;
         rules.window = text
@@ -170,7 +171,8 @@ fn described(
     warnings: &[QueueWarning],
     now: Timestamp,
 ) -> WorkQueue {
-    let (rules, limited) = (&view.rules, |number: u32| Some(number).filter(|number| *number < u32::MAX));
+    let rules = &view.rules;
+    let limited = |number: u32| Some(number).filter(|number| *number < u32::MAX);
     WorkQueue {
         name: name.to_owned(),
         filter: rules.filter.as_str().to_owned(),

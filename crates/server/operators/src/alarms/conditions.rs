@@ -199,10 +199,9 @@ pub(super) fn of_clock(handle: &Handle) -> Option<Alarm> {
 }
 
 pub(super) fn of_access_file(handle: &Handle) -> Option<Alarm> {
-    let (file, list) =
-        (handle.alarms.access_file.text.load_full()?, handle.replica.access().borrow().list.clone());
-    let remedy =
-        "an edit of the file would replace that list, so first write the output of quartet acl show into it";
+    let file = handle.alarms.access_file.text.load_full()?;
+    let list = handle.replica.access().borrow().list.clone();
+    let remedy = "write the output of quartet acl show into it, which also names the ACL's owner; or remove access.file";
     file.lines().ne(list.text().lines()).then(|| {
         Alarm::new(
             AlarmKind::AccessFileDiffers,

@@ -12,12 +12,12 @@ use crate::handle::Handle;
 pub(super) fn of(handle: &Handle, node: &str) -> [Vec<Alarm>; 2] {
     let mut alarms = Vec::new();
     let mut notices = Vec::new();
-    for open in handle.context.rejections.listeners() {
+    for open in handle.listeners.all() {
         let Some(run) = open.refusals.run() else { continue };
         let [_, remedy] = run.step.words();
         let subject = open.listener.address.to_string();
         let alarm = Alarm::new(AlarmKind::ClientsRefused, &subject, open.describe(&run), remedy).on(node);
-        if matches!(run.step, RefusedAt::Address | RefusedAt::ProxyHeader) && !open.refusals.has_connections()
+        if matches!(run.step, RefusedAt::Address | RefusedAt::ProxyHeader) && open.refusals.connections() == 0
         {
             alarms.push(alarm);
         } else {

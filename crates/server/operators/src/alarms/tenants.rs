@@ -22,11 +22,11 @@ pub(super) fn not_isolated(handle: &Handle, status: &Status) -> Vec<Alarm> {
     }
     if tenants >= 1
         && !replica.access().borrow().list.guards_tenants()
-        && let Some(address) = handle.overlooking_tenants
+        && let Some(open) = handle.listeners.all().iter().find(|open| open.listener.overlooks_tenants)
     {
         let cause = format!(
             "the listener on port {} admits clients without a tenant, which may reach all tenants",
-            address.port()
+            open.listener.address.port()
         );
         let remedy = "give it require_tenant = true, or false if it is for your own services";
         alarms.push(Alarm::new(AlarmKind::TenantIsolation, "listener", cause, remedy));

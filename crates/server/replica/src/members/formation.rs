@@ -48,7 +48,9 @@ use crate::shared_key::CLOSED_NOTE;
 use crate::shutdown::Shutdown;
 use crate::state::roster::Roster;
 
-const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+/// The pause between two rounds of calls to the seeds. It begins short and grows, since seeds that start together answer within moments.
+const FIRST_PAUSE: Duration = Duration::from_millis(5);
+const LONGEST_PAUSE: Duration = Duration::from_millis(250);
 
 /// The Raft id of the first seed.
 const FIRST: u64 = 1;
@@ -329,6 +331,7 @@ impl Formation {
     /// Tries until all seeds have an identity of this cluster. Returns the answers of the others, in their order; `None` if the cluster
     /// exists already and this node belongs to it, or if the replica has failed.
     async fn make_ready(self: &Arc<Self>) -> Option<Vec<proto::HelloResponse>> {
+        let mut pause = FIRST_PAUSE;
         loop {
             let own = self.identity.borrow().as_ref().map(|own| own.cluster_id);
             let (answers, silent) = self.ask_all().await;
@@ -354,7 +357,8 @@ impl Formation {
                     self.say("the seeds were formatted for different clusters: empty the wrong ones");
                 }
             }
-            tokio::time::sleep(RETRY_INTERVAL).await;
+            tokio::time::sleep(pause).await;
+            pause = LONGEST_PAUSE.min(pause * 3 / 2);
         }
     }
 
@@ -439,11 +443,12 @@ impl Formation {
         self.format(own, Terms { access_list, is_port_closed, first_rules: Bytes::new() }).await?;
         let first_rules = first_rules::note_for_others(&self.config, cluster_version);
         let terms = Terms { access_list, is_port_closed, first_rules };
-        for (node_id, seed) in self.others() {
+        let terms = &terms;
+        let formats = self.others().map(|(node_id, seed)| async move {
             let identity = Identity { cluster_id, node_id, name: seed.name.clone() };
-            send_format(&self.config, &seed.peer_address, &identity, terms.clone()).await?;
-        }
-        Ok(())
+            send_format(&self.config, &seed.peer_address, &identity, terms.clone()).await
+        });
+        futures::future::join_all(formats).await.into_iter().collect()
     }
 
     /// All seeds except for this node, with their Raft ids.

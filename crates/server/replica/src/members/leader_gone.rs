@@ -56,6 +56,9 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// If they are slow, the election time-out may come first, and a new vote ends the checks.
 const MAX_CHECKS: u32 = 12;
 
+/// Interval at which a stopping node looks for a majority. The steps of an ordinary stop end sooner, so it calls nobody.
+const MAJORITY_INTERVAL: Duration = Duration::from_millis(50);
+
 /// The leader that may be gone.
 struct SuspectedLeader {
     vote: Vote,
@@ -120,6 +123,23 @@ fn leader_to_probe(formed: &Formed) -> Option<SuspectedLeader> {
     let address = formed.peers.address_of(NodeId(leader), member);
     let membership = Arc::clone(membership);
     Some(SuspectedLeader { vote: metrics.vote, leader: NodeId(leader), address, membership })
+}
+
+/// Waits until the addresses of so many voters refuse connections that nothing can be committed any more.
+pub(crate) async fn wait_until_majority_is_gone(formed: &Formed) {
+    loop {
+        sleep(MAJORITY_INTERVAL).await;
+        let stored = Arc::clone(&formed.raft.server_metrics().borrow_watched().membership_config);
+        let probes = stored.membership().nodes().map(|(id, member)| async move {
+            let address = formed.peers.address_of(NodeId(*id), member);
+            let is_gone = *id != formed.node().0 && refuses_connections(&address).await;
+            (!is_gone).then_some((*id, None))
+        });
+        let present = BTreeMap::from_iter(join_all(probes).await.into_iter().flatten());
+        if !is_quorum(&stored, &present) {
+            return;
+        }
+    }
 }
 
 /// Whether all addresses of a host name refuse connections. Other errors may be a fault of the network.

@@ -46,7 +46,7 @@ impl Program {
             .as_ref()
             .map_or_else(|| Command::new(&self.path), |disk| disk.command(&self.path).into());
         command.envs(self.environment.clone()).kill_on_drop(true);
-        ServerProcess::start(number, command, &self.configuration, &self.log)
+        ServerProcess::start(number, command, &[], &self.configuration, &self.log)
     }
 }
 
@@ -58,23 +58,30 @@ pub struct ServerProcess {
     child: Child,
     pid: u32,
     /// The child's standard input. It is held outside `child`, because `Child::wait` would close it, which stops the node.
-    _input: Option<ChildStdin>,
+    input: Option<ChildStdin>,
 }
 
 impl ServerProcess {
-    /// Starts a node: adds the `server` arguments to `command`, and spawns it. Its output is appended to `log`.
+    /// Starts a node: adds the `server` arguments and `flags` to `command`, and spawns it. Its output is appended to `log`.
     ///
     /// # Errors
     /// The log cannot be written, or the program does not start.
-    pub fn start(number: usize, command: Command, configuration: &Path, log: &Path) -> Result<Self, Error> {
+    pub fn start(
+        number: usize,
+        command: Command,
+        flags: &[&str],
+        configuration: &Path,
+        log: &Path,
+    ) -> Result<Self, Error> {
         let mut command = as_server(command, configuration, log)
             .map_err(|cause| Error::File { path: log.to_owned(), cause })?;
         let failed = |said: String| Error::Node { node: number, said };
         let mut child = command
+            .args(flags)
             .spawn()
             .map_err(|error| failed(format!("{}: {error}", command.as_std().get_program().display())))?;
         let pid = child.id().ok_or_else(|| failed("it ended at once".to_owned()))?;
-        Ok(Self { number, _input: child.stdin.take(), child, pid })
+        Ok(Self { number, input: child.stdin.take(), child, pid })
     }
 
     /// Waits until the process has exited. The wait may be cancelled and repeated.
@@ -83,6 +90,14 @@ impl ServerProcess {
     /// The operating system fails to wait for the process.
     pub async fn exit(&mut self) -> io::Result<ExitStatus> {
         self.child.wait().await
+    }
+
+    /// Tells a node that was started with `--hold-clients` to let them in.
+    pub async fn release_clients(&mut self) {
+        if let Some(input) = &mut self.input {
+            // This fails only if the process has ended, which its owner learns anyway.
+            tokio::io::AsyncWriteExt::write_all(input, b"\n").await.ok();
+        }
     }
 
     /// The process id.

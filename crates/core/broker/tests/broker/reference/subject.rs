@@ -154,10 +154,10 @@ impl Subject {
             ServerPacket::WindowEmpty => return None,
             ServerPacket::SubAck(_, codes) => return Some(Seen::Accepted(!codes[0].is_error())),
             ServerPacket::Published(outcome) => {
-                return Some(Seen::Accepted(*outcome == PublishOutcome::Published));
+                return Some(Seen::Accepted(outcome.is_published()));
             }
             ServerPacket::BatchPublished(_, outcomes) => {
-                return Some(Seen::Accepted(*outcomes == [PublishOutcome::Published]));
+                return Some(Seen::Accepted(matches!(outcomes[..], [PublishOutcome::Published(_)])));
             }
             ServerPacket::Retried(outcomes) => {
                 return Some(Seen::Accepted(*outcomes == [RetryOutcome::Sent]));

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use quartet_broker::{
-    CloseReason, Effect, GroupView, Inflight, Label, LinkDelivery, Message, MessageHandle, RouteChange,
-    ServerPacket, SessionView,
+    CloseReason, Effect, GroupView, Inflight, Label, LinkDelivery, Message, MessageHandle, PublishOutcome,
+    RouteChange, ServerPacket, SessionView,
 };
 use quartet_packet::{PublishProperty, ReasonCode};
 
@@ -139,10 +139,12 @@ fn outgoing(packet: &ServerPacket, store: &BTreeMap<MessageHandle, Message>) -> 
             relayed.steps,
             relayed.limit.map(|limit| format!(", {}", limit.name())).unwrap_or_default()
         ),
-        ServerPacket::BatchPublished(_, outcomes) => format!("({outcomes:?})"),
+        ServerPacket::BatchPublished(_, outcomes) => {
+            format!("([{}])", Vec::from_iter(outcomes.iter().map(publish_outcome)).join(", "))
+        }
         ServerPacket::Retried(outcomes) => format!("({outcomes:?})"),
         ServerPacket::SavedPublished(outcomes) => format!("({outcomes:?})"),
-        ServerPacket::Published(outcome) => format!("({outcome:?})"),
+        ServerPacket::Published(outcome) => format!("({})", publish_outcome(outcome)),
         ServerPacket::KeyNote(note) => format!("(key: {note:?})"),
         ServerPacket::Routed => "(routed)".into(),
         ServerPacket::Deferred { publish, .. } => format!("(deferred {:?})", text(&publish.message.payload)),
@@ -276,4 +278,9 @@ pub(crate) fn rules(broker: &quartet_broker::Broker) -> Vec<String> {
         lines.push(format!("{}: {}{star}", name.as_str(), rule.when_full.map_or("-", |rule| rule.name())));
     }
     lines
+}
+
+/// Leaves out the number of receivers, which the recorded digests of the releases do not have.
+fn publish_outcome(outcome: &PublishOutcome) -> String {
+    if outcome.is_published() { "Published".to_owned() } else { format!("{outcome:?}") }
 }

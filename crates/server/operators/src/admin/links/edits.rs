@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 use tonic::Status;
 
 use super::definition::check_unused;
-use super::{change_from, draft, find, look_up, no_such_link};
+use super::{change_from, find, no_such_link, see};
 use crate::admin::plan::Prepared;
 use crate::admin::service::{Service, refused};
 
@@ -20,15 +20,14 @@ type Items = BTreeMap<String, Vec<String>>;
 
 impl Prepare<PatchLink> for Service {
     async fn prepare(&self, PatchLink { name, body }: PatchLink) -> Prepared<'_, ChangedLink> {
-        let (read_at, before) = look_up(&self.handle, &name)?;
-        let old =
-            LinkDefinition::from_json(&before.as_ref().ok_or_else(|| no_such_link(&name))?.link.definition)
-                .map_err(refused)?;
+        let (seen, before) = see(&self.handle, &name)?;
+        let view = seen.view.as_ref().ok_or_else(|| no_such_link(&name))?;
+        let old = LinkDefinition::from_json(&view.link.definition).map_err(refused)?;
         let request = ChangeLink {
             definition: patched(&name, old, body)?.to_json(),
             ..ChangeLink::new(name, LinkAction::Replace)
         };
-        change_from(&self.handle, request, (read_at, before))
+        change_from(&self.handle, request, (seen, before))
     }
 }
 
@@ -66,9 +65,9 @@ fn take_items(body: &mut Map<String, Value>, key: &str) -> Result<Items, Status>
 
 impl Prepare<RenameLink> for Service {
     async fn prepare(&self, RenameLink { name, to }: RenameLink) -> Prepared<'_, ChangedLink> {
-        let (read_at, before) = look_up(&self.handle, &name)?;
-        let definition =
-            LinkDefinition::from_json(&before.as_ref().ok_or_else(|| no_such_link(&name))?.link.definition);
+        let (mut seen, _) = see(&self.handle, &name)?;
+        let view = seen.view.as_ref().ok_or_else(|| no_such_link(&name))?;
+        let definition = LinkDefinition::from_json(&view.link.definition);
         if let Some(option) =
             definition.and_then(|read| LinkPlan::new(&name, read)).map_err(refused)?.option_from_name()
         {
@@ -81,11 +80,9 @@ impl Prepare<RenameLink> for Service {
             Some(_) => Err(refused(format!("there is a link {to}; choose another name"))),
             None => check_unused(broker, &to),
         })?;
-        let (line, change) = (
-            format!("~ link {name}: its name becomes {to}"),
-            LinkChange::Rename(to.as_str().try_into().map_err(refused)?),
-        );
-        let draft = draft(self.replica(), vec![line], name, (read_at, before), change);
+        let line = format!("~ link {name}: its name becomes {to}");
+        seen.set.intent.links.push((name, LinkChange::Rename(to.as_str().try_into().map_err(refused)?)));
+        let draft = seen.into_draft(self.replica(), vec![line]);
         Ok(draft
             .map(move |()| ChangedLink { link: find(&self.handle, &to).unwrap_or_default(), added: false }))
     }

@@ -1,7 +1,6 @@
 //! Says in lines of text how a stream, a user or another resource changes.
 
-use std::collections::BTreeSet;
-
+use quartet_admin::resources::changed_fields;
 use serde_json::Value;
 
 /// A plan lists this many differences. An import or an ACL can have thousands.
@@ -13,7 +12,7 @@ const HIDDEN: [&str; 3] = ["to", "from", "headers"];
 /// Compares two values as `quartet export` spells them. Null means that the resource does not exist.
 pub(in crate::admin) fn differences(title: &str, before: &Value, after: &Value) -> Vec<String> {
     let shown = |value: &Value| if value.is_null() { "(default)".to_owned() } else { value.to_string() };
-    let line = |field: &String| match HIDDEN.contains(&field.as_str()) {
+    let line = |field: &str| match HIDDEN.contains(&field) {
         true => format!("~ {title}: {field} changes"),
         false => format!("~ {title}: {field}: {} -> {}", shown(&before[field]), shown(&after[field])),
     };
@@ -21,12 +20,7 @@ pub(in crate::admin) fn differences(title: &str, before: &Value, after: &Value) 
         _ if before == after => Vec::new(),
         (Value::Null, _) => vec![format!("+ {title}")],
         (_, Value::Null) => vec![format!("- {title}")],
-        _ => {
-            let fields = BTreeSet::from_iter(
-                [before, after].into_iter().filter_map(Value::as_object).flat_map(|all| all.keys()),
-            );
-            fields.into_iter().filter(|field| before[field] != after[field]).map(line).collect()
-        }
+        _ => changed_fields(before, after).into_iter().map(line).collect(),
     }
 }
 

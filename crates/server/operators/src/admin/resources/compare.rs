@@ -3,25 +3,31 @@
 use quartet_admin::Perform;
 use quartet_admin::resources::{ApplyResources, CompareResources, Comparisons, Difference, Kind, Resource};
 use quartet_broker::MAX_EDITS;
-use quartet_replica::Replica;
 use tonic::Status;
 
 use super::{Outlook, handler_for, owners, settings};
 use crate::admin::registry::Annotations;
 use crate::admin::scan::in_turn;
 use crate::admin::service::{Service, refused};
+use crate::handle::Handle;
 
 /// The resources that differ, with what to note before and after they are made.
-pub(super) struct Changes {
-    pub(super) changes: Vec<(Resource, Difference)>,
-    pub(super) before: Annotations,
-    pub(super) after: Annotations,
+pub(super) struct Compared {
+    pub(super) differences: Vec<(Resource, Difference)>,
+    pub(super) notes_before: Annotations,
+    pub(super) notes_after: Annotations,
+}
+
+/// The answer to a comparison, and the notes of [`Compared`].
+struct Answer {
+    comparisons: Comparisons,
+    notes_before: Annotations,
+    notes_after: Annotations,
 }
 
 impl Perform<CompareResources> for Service {
     async fn perform(&self, request: CompareResources) -> Result<Comparisons, Status> {
-        let (compared, ..) = self.compare(request).await?;
-        Ok(compared)
+        Ok(self.compare(request).await?.comparisons)
     }
 }
 
@@ -30,83 +36,95 @@ impl Service {
     pub(super) async fn changes_of(
         &self,
         ApplyResources { kind, resources, owner, force, adopts }: ApplyResources,
-    ) -> Result<Changes, Status> {
-        let (earlier, pruned) = Default::default();
+    ) -> Result<Compared, Status> {
         let request = CompareResources {
             kind,
             resources: resources.clone(),
-            earlier,
+            earlier: Vec::new(),
             owner,
             adopts,
             is_planned: true,
-            pruned,
+            pruned: Default::default(),
         };
-        let ((compared, before, after), mut changes) = (self.compare(request).await?, Vec::new());
-        for (resource, result) in resources.into_iter().zip(compared.results) {
+        let Answer { comparisons, notes_before, notes_after } = self.compare(request).await?;
+        let mut differences = Vec::new();
+        for (resource, result) in resources.into_iter().zip(comparisons.results) {
             let fault = |why| refused(format!("{} {:?}: {why}", kind.section(), resource.name));
             match result.map_err(fault)? {
                 Some(Difference { loss: Some(loss), .. }) if !force => {
                     return Err(fault(format!("{loss}; that needs --force")));
                 }
-                Some(difference) => changes.push((resource, difference)),
+                Some(difference) => differences.push((resource, difference)),
                 None => {}
             }
         }
-        Ok(Changes { changes, before, after })
+        Ok(Compared { differences, notes_before, notes_after })
     }
 
-    async fn compare(
-        &self,
-        request: CompareResources,
-    ) -> Result<(Comparisons, Annotations, Annotations), Status> {
+    async fn compare(&self, request: CompareResources) -> Result<Answer, Status> {
         if request.resources.len() > MAX_EDITS {
             return Err(Status::out_of_range(format!("one request takes {MAX_EDITS} resources")));
         }
         self.check_serving_or_unavailable()?;
         self.audit_comparison(&request).await;
-        let replica = self.replica().clone();
-        in_turn(move || compare(&replica, &request)).await?
+        let node = self.handle.clone();
+        in_turn(move || compare(node, &request)).await?
     }
 }
 
-fn compare(
-    replica: &Replica,
-    request: &CompareResources,
-) -> Result<(Comparisons, Annotations, Annotations), Status> {
-    let (rules, mut outlook) = (handler_for(request.kind), outlook(replica, request)?);
-    let mut obstacles = rules.check_batch(replica, &request.resources, &request.owner);
-    let (mut results, mut unnoted, mut first_notes) = (Vec::new(), Vec::new(), Vec::new());
-    let mut outdated = rules.find_outdated(replica, &request.resources);
+fn compare(node: Handle, request: &CompareResources) -> Result<Answer, Status> {
+    let rules = handler_for(request.kind);
+    let mut outlook = outlook(node, request)?;
+    let mut obstacles = rules.check_batch(outlook.replica(), &request.resources, &request.owner);
+    let mut outdated = rules.find_outdated(outlook.replica(), &request.resources);
+    let mut results = Vec::new();
+    let mut unnoted = Vec::new();
+    let mut notes_before = Vec::new();
     for resource in &request.resources {
         if let Some(warning) = outdated.remove(&resource.name) {
             outlook.warnings.push(warning);
             results.push(Ok(None));
             continue;
         }
-        let noted = first_notes.len() + outlook.notes.len();
-        let result = obstacles.remove(&resource.name).map_or(Ok(()), Err).and_then(|()| {
-            let change = owners::difference(&*rules, &mut outlook, request, resource)
-                .map_err(|status| status.message().to_owned())?;
-            first_notes.extend(owners::declare(&*rules, &mut outlook, request, resource, &change));
-            Ok((change.before != change.after || change.owners.is_some()).then_some(change))
-        });
-        if matches!(result, Ok(None)) && first_notes.len() + outlook.notes.len() > noted {
+        if let Some(obstacle) = obstacles.remove(&resource.name) {
+            results.push(Err(obstacle));
+            continue;
+        }
+        let noted = notes_before.len() + outlook.notes.len();
+        let difference = match owners::difference(&*rules, &mut outlook, request, resource) {
+            Ok(difference) => difference,
+            Err(status) => {
+                results.push(Err(status.message().to_owned()));
+                continue;
+            }
+        };
+        notes_before.extend(owners::declare(&*rules, &mut outlook, request, resource, &difference));
+        if difference.before != difference.after || difference.owners.is_some() {
+            results.push(Ok(Some(difference)));
+            continue;
+        }
+        if notes_before.len() + outlook.notes.len() > noted {
             unnoted.push(results.len());
         }
-        results.push(result);
+        results.push(Ok(None));
     }
-    let room = replica.read(|broker| rules.remaining_capacity(broker, &outlook.settings));
-    Ok((Comparisons { results, room, unnoted, warnings: outlook.warnings }, first_notes, outlook.notes))
+    let room = outlook.replica().read(|broker| rules.remaining_capacity(broker, &outlook.settings));
+    let comparisons = Comparisons { results, room, unnoted, warnings: outlook.warnings };
+    Ok(Answer { comparisons, notes_before, notes_after: outlook.notes })
 }
 
-fn outlook(replica: &Replica, request: &CompareResources) -> Result<Outlook, Status> {
-    let earlier = |wanted| {
-        request.earlier.iter().filter(move |(kind, _)| *kind == wanted).map(|(_, resource)| resource)
-    };
-    let now = replica.read(|broker| broker.settings().clone());
+fn outlook(node: Handle, request: &CompareResources) -> Result<Outlook, Status> {
+    let mut settings = node.replica.read(|broker| broker.settings().clone());
+    for (kind, resource) in &request.earlier {
+        if *kind == Kind::Setting {
+            settings = settings::changed(&settings, resource)?;
+        }
+    }
+    let owner = request.owner.clone();
     Ok(Outlook {
-        replica: replica.clone(),
-        settings: earlier(Kind::Setting).try_fold(now, |all, one| settings::changed(&all, one))?,
+        node,
+        owner,
+        settings,
         pruned: request.pruned.clone(),
         warnings: Vec::new(),
         notes: Vec::new(),
@@ -114,12 +132,12 @@ fn outlook(replica: &Replica, request: &CompareResources) -> Result<Outlook, Sta
 }
 
 /// The changed resources with their values afterwards.
-pub(super) fn results<'a>(
-    kind: Kind,
-    changes: impl Iterator<Item = (&'a Resource, &'a Difference)>,
-) -> Vec<(Kind, Resource)> {
-    let changed = changes.filter(|(_, change)| change.before != change.after);
-    changed
-        .map(|(one, change)| (kind, Resource { name: one.name.clone(), value: change.after.clone() }))
-        .collect()
+pub(super) fn results(kind: Kind, differences: &[(Resource, Difference)]) -> Vec<(Kind, Resource)> {
+    let mut results = Vec::new();
+    for (resource, Difference { before, after, .. }) in differences {
+        if before != after {
+            results.push((kind, Resource { name: resource.name.clone(), value: after.clone() }));
+        }
+    }
+    results
 }

@@ -8,7 +8,7 @@ use quartet_broker::{AnnotationKey, AnnotationKind};
 use quartet_replica::Replica;
 use tonic::Status;
 
-use super::{Outlook, ResourceKind};
+use super::{Outlook, SpelledKind};
 use crate::admin::registry::Annotations;
 use crate::admin::service::refused;
 
@@ -18,17 +18,18 @@ const MOST_OWNERS: usize = 32;
 /// Compares a resource in a file with the cluster. A file that declares a resource created by another file becomes a co-owner, and only the
 /// last owner's removal deletes the resource.
 pub(super) fn difference(
-    rules: &dyn ResourceKind,
+    rules: &dyn SpelledKind,
     outlook: &mut Outlook,
     CompareResources { owner, adopts, .. }: &CompareResources,
     resource: &Resource,
 ) -> Result<Difference, Status> {
-    let before = outlook.replica.read(|broker| rules.current_value(broker, &resource.name));
-    let origin = rules.owner_annotation_key(&resource.name, &before).filter(|_| !before.is_null());
-    let (adopts, all) = (*adopts && origin.is_some(), listed(&outlook.replica, origin));
-    let others = Vec::from_iter(all.iter().filter(|one| *one != owner).cloned());
-    let is_owner = others.len() < all.len();
-    if resource.value.is_null() && all != [owner.as_str()] {
+    let before = outlook.replica().read(|broker| rules.current_value(broker, &resource.name));
+    let origin = if before.is_null() { None } else { rules.owner_annotation_key(&resource.name, &before) };
+    let adopts = *adopts && origin.is_some();
+    let mut others = listed(outlook.replica(), origin);
+    let is_owner = others.contains(owner);
+    others.retain(|one| one != owner);
+    if resource.value.is_null() && !(is_owner && others.is_empty()) {
         return Ok(Difference {
             after: before.clone(),
             before,
@@ -41,33 +42,34 @@ pub(super) fn difference(
             "the files of {MOST_OWNERS} other owners name it; keep it in one of them"
         )));
     }
-    let owners =
-        (!is_owner && (adopts || !others.is_empty())).then(|| [others, vec![owner.clone()]].concat());
-    let (after, loss) = rules.value_after_change(outlook, resource, &before)?;
-    Ok(Difference { before, after, loss, owners })
+    let joins = !is_owner && (adopts || !others.is_empty());
+    others.push(owner.clone());
+    let (before, after, loss) = rules.compare(outlook, resource)?;
+    Ok(Difference { before, after, loss, owners: joins.then_some(others) })
 }
 
 /// Returns what to note before this change is made, and warns if it overwrites the value of another owner.
 pub(super) fn declare(
-    rules: &dyn ResourceKind,
+    rules: &dyn SpelledKind,
     outlook: &mut Outlook,
     CompareResources { kind, owner, .. }: &CompareResources,
     Resource { name, value }: &Resource,
     Difference { before, after, .. }: &Difference,
 ) -> Annotations {
-    let (replica, origin) = (&outlook.replica, rules.owner_annotation_key(name, before));
     if before.is_null() {
         return Vec::new();
     }
+    let replica = &outlook.node.replica;
+    let origin = rules.owner_annotation_key(name, before);
     // The ACL has no maker, and the key of a setting's makers changes with its value.
-    let key = origin
-        .clone()
-        .filter(|_| *kind != Kind::Setting)
-        .unwrap_or_else(|| AnnotationKind::MadeSetting.of(name))
-        .declared();
+    let key = match &origin {
+        Some(origin) if *kind != Kind::Setting => origin.declared(),
+        Some(_) | None => AnnotationKind::MadeSetting.of(name).declared(),
+    };
     let is_noted = replica.read(|broker| broker.registry().annotation(&key).is_some());
     let old = listed(replica, if is_noted { Some(key.clone()) } else { origin });
-    let (mut new, mut notes) = (old.clone(), Vec::new());
+    let mut new = old.clone();
+    let mut notes = Vec::new();
     for other in new.extract_if(.., |one| before != after && one != owner) {
         let title =
             if name.is_empty() { "the ACL".to_owned() } else { format!("{} {name:?}", kind.section()) };
@@ -79,7 +81,9 @@ pub(super) fn declare(
     } else if !new.contains(owner) && new.len() < MOST_OWNERS {
         new.push(owner.clone());
     }
-    notes.extend((new != old).then(|| (key, (!new.is_empty()).then(|| new.join(" ").into()))));
+    if new != old {
+        notes.push((key, if new.is_empty() { None } else { Some(new.join(" ").into()) }));
+    }
     if *kind == Kind::User
         && after.is_null()
         && replica.read(|broker| broker.inspect().sessions_of(name).0 > 0)

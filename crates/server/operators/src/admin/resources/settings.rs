@@ -1,25 +1,23 @@
-//! Each cluster setting as a resource of `quartet apply`. Removing the resource resets the setting to its default.
+//! Each cluster setting as a resource. Removing the resource resets the setting to its default.
 
 use std::collections::BTreeMap;
 
-use futures::future::BoxFuture;
-use quartet_admin::carry_out;
-use quartet_admin::resources::{Difference, Resource};
-use quartet_admin::settings::ChangeSettings;
+use quartet_admin::resources::Resource;
 use quartet_broker::{AnnotationKey, AnnotationKind, Broker, Page, SETTINGS, Settings, WhenQueueFull};
 use quartet_configuration::settings::{self, retired};
 use quartet_replica::Replica;
 use serde_json::Value;
 use tonic::Status;
 
-use super::Together;
-use super::{Outlook, ResourceKind, one_page, to_json_int_bool_or_string};
-use crate::admin::Service;
+use super::change_set::{Change, ChangeSet};
+use super::{Catalogue, Outlook, Resolved, ResourceKind, one_page, to_json_int_bool_or_string};
 use crate::admin::service::refused;
+
+const DEFAULT: &str = "default";
 
 pub(super) struct ClusterSettings;
 
-impl ResourceKind for ClusterSettings {
+impl Catalogue for ClusterSettings {
     fn list_names(&self, broker: &Broker, _: &str) -> Page<String> {
         // An export must not spell out a default of an older cluster version, which an upgrade is going to change.
         let defaults = Settings::defaults_at(broker.cluster_version());
@@ -32,23 +30,6 @@ impl ResourceKind for ClusterSettings {
         )
     }
 
-    fn current_value(&self, broker: &Broker, name: &str) -> Value {
-        value_of(broker.settings(), name)
-    }
-
-    fn value_after_change(
-        &self,
-        outlook: &mut Outlook,
-        resource: &Resource,
-        _: &Value,
-    ) -> Result<(Value, Option<String>), Status> {
-        let wanted = changed(&outlook.settings, resource)?;
-        let after =
-            if resource.value.is_null() { Value::Null } else { value_of(&wanted, resource.name.trim()) };
-        outlook.settings = wanted;
-        Ok((after, None))
-    }
-
     fn find_outdated(&self, replica: &Replica, resources: &[Resource]) -> BTreeMap<String, String> {
         outdated(&replica.read(|broker| broker.settings().clone()), resources)
     }
@@ -56,46 +37,56 @@ impl ResourceKind for ClusterSettings {
     /// The ownership key includes the value, so a file owns a setting only while it has the value that the file gave it.
     fn owner_annotation_key(&self, name: &str, value: &Value) -> Option<AnnotationKey> {
         // Stored keys have the short name of this rule.
-        let stored = Value::from("drop");
-        let value = if *value == WhenQueueFull::Drop.name() { &stored } else { value };
-        Some(AnnotationKind::MadeSetting.of(&assignment(name, value)))
+        let text = if *value == WhenQueueFull::Drop.name() { "drop".to_owned() } else { text_of(value) };
+        Some(AnnotationKind::MadeSetting.of(&format!("{name}={text}")))
+    }
+}
+
+impl ResourceKind for ClusterSettings {
+    /// The value as `quartet settings set` takes it.
+    type Spec = String;
+
+    fn find(&self, broker: &Broker, name: &str) -> Option<String> {
+        value_of(broker.settings(), name)
     }
 
-    fn add_to_switch(
+    fn spell(&self, text: &String) -> Value {
+        to_json_int_bool_or_string(text)
+    }
+
+    fn read(&self, _: &Replica, _: &str, value: &Value) -> Result<String, Status> {
+        Ok(text_of(value))
+    }
+
+    fn resolve(
         &self,
-        together: &mut Together,
-        name: &str,
-        _: &Value,
-        after: &Value,
-    ) -> Result<(), Status> {
-        let (so_far, assignment) =
-            (together.intent.settings.as_ref().unwrap_or(&together.settings), assignment(name, after));
-        let wanted = settings::changed(so_far, std::slice::from_ref(&assignment)).map_err(refused)?;
-        settings::check_known(&wanted, together.replica.cluster_version()).map_err(refused)?;
-        together.intent.settings = Some(wanted);
-        together.audit_once("settings", " ", assignment);
-        Ok(())
+        outlook: &mut Outlook,
+        section: &Resource,
+        _: Option<&String>,
+    ) -> Result<Resolved<String>, Status> {
+        outlook.settings = changed(&outlook.settings, section)?;
+        let after =
+            if section.value.is_null() { None } else { value_of(&outlook.settings, section.name.trim()) };
+        Ok(Resolved::harmless(after))
     }
 
-    fn apply_changes<'a>(
-        &'a self,
-        service: &'a Service,
-        changes: &'a [(Resource, Difference)],
-        force: bool,
-    ) -> BoxFuture<'a, Result<Vec<String>, Status>> {
-        Box::pin(async move {
-            let assignments =
-                Vec::from_iter(changes.iter().map(|(Resource { name, value }, _)| assignment(name, value)));
-            if !assignments.is_empty() {
-                carry_out(service, ChangeSettings { assignments, force }).await?;
-            }
-            Ok(Vec::new())
-        })
+    fn changes(
+        &self,
+        earlier: &ChangeSet,
+        name: &str,
+        _: Option<&String>,
+        after: Option<&String>,
+    ) -> Result<Vec<Change>, Status> {
+        let assignment = format!("{name}={}", after.map_or(DEFAULT, String::as_str));
+        let wanted =
+            settings::changed(earlier.settings(), std::slice::from_ref(&assignment)).map_err(refused)?;
+        settings::check_known(&wanted, earlier.replica.cluster_version()).map_err(refused)?;
+        Ok(vec![Change::Setting(assignment, Box::new(wanted))])
     }
 }
 
 pub(super) fn changed(before: &Settings, Resource { name, value }: &Resource) -> Result<Settings, Status> {
-    settings::changed(before, &[assignment(name, value)]).map_err(refused)
+    settings::changed(before, &[format!("{name}={}", text_of(value))]).map_err(refused)
 }
 
 /// Warns of the retired names in a file, and of the limits from before 0.4.0 that an export has carried into it and an upgrade has lifted.
@@ -134,17 +125,15 @@ fn outdated(in_force: &Settings, resources: &[Resource]) -> BTreeMap<String, Str
     warnings
 }
 
-fn assignment(name: &str, value: &Value) -> String {
+fn text_of(value: &Value) -> String {
     match value {
-        Value::Null => format!("{name}=default"),
-        Value::String(text) => format!("{name}={text}"),
-        other => format!("{name}={other}"),
+        Value::Null => DEFAULT.to_owned(),
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
     }
 }
 
-fn value_of(all: &Settings, name: &str) -> Value {
-    let key = settings::keys(all).into_iter().find(|key| key.name == name);
-    key.map_or(Value::Null, |key| {
-        to_json_int_bool_or_string(key.value.as_ref().map_or("never", |(toml, _)| toml.trim_matches('"')))
-    })
+fn value_of(all: &Settings, name: &str) -> Option<String> {
+    let key = settings::keys(all).into_iter().find(|key| key.name == name)?;
+    Some(key.value.as_ref().map_or("never", |(toml, _)| toml.trim_matches('"')).to_owned())
 }

@@ -6,102 +6,60 @@ use quartet_admin::resources::{
     SwitchResources,
 };
 use quartet_admin::work_queues::GetWorkQueue;
-use quartet_admin::{Audited, Effect, Perform};
+use quartet_admin::{Effect, Perform};
 use quartet_broker::{
-    ChangeLink, Expects, Intent, LinkChange, LogIndex, MAX_EDITS, RegistryChange, RejectReason, Settings,
-    Switch, Unchanged,
+    ChangeLink, Expects, Intent, LinkChange, MAX_EDITS, RegistryChange, RejectReason, Switch, Unchanged,
 };
-use quartet_replica::Replica;
 use tonic::{Code, Status};
 
-use super::compare::Changes;
+use super::change_set::ChangeSet;
+use super::compare::Compared;
 use super::{handler_for, stage};
-use crate::admin::registry::{Annotations, Reach};
+use crate::admin::registry::Reach;
 use crate::admin::scan::in_turn;
 use crate::admin::service::{Service, refused};
 use crate::admin::{settings, tenants};
 
-/// Changes that take effect together.
-pub(super) struct Together {
-    pub(super) replica: Replica,
-    read_at: LogIndex,
-    /// The settings before.
-    pub(super) settings: Settings,
-    pub(super) intent: Intent,
-    pub(super) annotations: Annotations,
-    /// The audit records that the single commands would get.
-    pub(super) audited: Vec<Audited>,
-}
-
-impl Together {
-    fn new(replica: &Replica) -> Self {
-        let (read_at, settings) = replica.read(|broker| (broker.index(), broker.settings().clone()));
-        Self {
-            replica: replica.clone(),
-            read_at,
-            settings,
-            intent: Intent::default(),
-            annotations: Vec::new(),
-            audited: Vec::new(),
-        }
-    }
-
-    /// Adds to the audit record of this action, of which a switch has one.
-    pub(super) fn audit_once(&mut self, action: &'static str, separator: &str, subject: String) {
-        match self.audited.iter_mut().find(|(other, _)| *other == action) {
-            Some((_, all)) => all.extend([separator, &subject]),
-            None => self.audited.push((action, subject)),
-        }
-    }
-
-    fn add(
-        &mut self,
-        kind: Kind,
-        owner: &str,
-        Changes { changes, before, after }: Changes,
-    ) -> Result<(), Status> {
+impl ChangeSet {
+    /// Adds the changes of compared resources, with the notes of their owners.
+    fn add_compared(&mut self, kind: Kind, compared: Compared) -> Result<(), Status> {
         let rules = handler_for(kind);
-        self.annotations.extend(before);
-        for (Resource { name, .. }, Difference { before, after, owners, .. }) in &changes {
-            match [before, after]
-                .map(|value| rules.owner_annotation_key(name, value).filter(|_| !value.is_null()))
-            {
-                [old, new] if old != new => {
-                    self.annotations.extend(
-                        old.map(|key| (key, None))
-                            .into_iter()
-                            .chain(new.map(|key| (key, Some(owner.into())))),
-                    );
-                }
-                [same, _] => {
-                    self.annotations.extend(same.zip(owners.as_ref().map(|all| Some(all.join(" ").into()))))
-                }
+        self.annotations.extend(compared.notes_before);
+        for (Resource { name, .. }, Difference { before, after, owners, .. }) in &compared.differences {
+            let [old_key, new_key] = [before, after]
+                .map(|value| if value.is_null() { None } else { rules.owner_annotation_key(name, value) });
+            if old_key != new_key {
+                self.annotations.extend(old_key.map(|key| (key, None)));
+                self.annotations.extend(new_key.map(|key| (key, Some(self.owner.as_str().into()))));
+            } else if let (Some(key), Some(owners)) = (old_key, owners) {
+                self.annotations.push((key, Some(owners.join(" ").into())));
             }
             if before != after {
-                rules.add_to_switch(self, name, before, after)?;
+                rules.add_changes(self, name, after)?;
             }
         }
-        self.annotations.extend(after);
+        self.annotations.extend(compared.notes_after);
         Ok(())
     }
 
     fn into_switch(self, service: &Service) -> Result<Switch, Status> {
-        let Self { read_at, settings, intent, annotations, audited, replica: _ } = self;
+        let Self { read_at, settings_before, intent, annotations, audited, replica: _, owner: _ } = self;
         if !intent.users.is_empty() || !intent.removed_tenants.is_empty() || intent.tenants.len() > MAX_EDITS
         {
             return Err(Status::invalid_argument(format!(
                 "a switch changes no user, removes no tenant, and changes {MAX_EDITS} tenants at most"
             )));
         }
-        let links = intent.links.into_iter().map(|(name, change)| {
-            Ok(ChangeLink { name: name.as_str().try_into().map_err(refused)?, read_at, change })
-        });
+        let mut links = Vec::new();
+        for (name, change) in intent.links {
+            links.push(ChangeLink { name: name.as_str().try_into().map_err(refused)?, read_at, change });
+        }
         Ok(Switch {
             read_at,
             acl: intent.acl.map(|list| list.text().into()),
-            settings: intent.settings.map(|after| [settings, after]),
+            settings: intent.settings.map(|after| [settings_before, after]),
             tenants: intent.tenants,
-            links: links.collect::<Result<_, Status>>()?,
+            links,
             queue_rules: intent.queue_rules,
             annotations,
             actions: audited
@@ -119,22 +77,17 @@ impl Perform<PlanResources> for Service {
         PlanResources { changes, first_user, next_user, renames }: PlanResources,
     ) -> Result<ResourcesPlan, Status> {
         self.check_serving_or_unavailable()?;
-        let mut together = Together::new(self.replica());
+        let mut set = self.replica().read(|broker| ChangeSet::new(self.replica(), broker));
         let join = move || {
             for (kind, Resource { name, value }) in changes {
-                let rules = handler_for(kind);
-                let before = together.replica.read(|broker| rules.current_value(broker, &name));
-                rules
-                    .add_to_switch(&mut together, &name, &before, &value)
+                handler_for(kind)
+                    .add_changes(&mut set, &name, &value)
                     .map_err(|why| refused(format!("{} {name:?}: {}", kind.section(), why.message())))?;
             }
             for (old, new) in renames {
-                together
-                    .intent
-                    .links
-                    .push((old, LinkChange::Rename(new.as_str().try_into().map_err(refused)?)));
+                set.intent.links.push((old, LinkChange::Rename(new.as_str().try_into().map_err(refused)?)));
             }
-            Ok::<_, Status>(Intent { first_user, next_user, ..together.intent })
+            Ok::<_, Status>(Intent { first_user, next_user, ..set.intent })
         };
         let intent = in_turn(join).await??;
         Ok(ResourcesPlan {
@@ -151,40 +104,28 @@ impl Perform<SwitchResources> for Service {
         SwitchResources { run, resources, staged, force, adopts }: SwitchResources,
     ) -> Result<Attempt, Status> {
         self.check_ready_and_commit_noop(&run.owner).await?;
-        let mut together = Together::new(self.replica());
+        let mut set = self.replica().read(|broker| ChangeSet::new(self.replica(), broker));
+        set.owner.clone_from(&run.owner);
         let batches = Vec::from_iter(
             resources.chunk_by(|one, other| one.0 == other.0).flat_map(|same| same.chunks(MAX_EDITS)),
         );
         for batch in batches {
-            let (kind, owner, resources) =
-                (batch[0].0, run.owner.clone(), batch.iter().map(|(_, one)| one.clone()).collect());
-            let changes = self
-                .changes_of(ApplyResources { kind, resources, owner: owner.clone(), force, adopts })
-                .await?;
-            together = in_turn(move || together.add(kind, &owner, changes).map(|()| together)).await??;
+            let kind = batch[0].0;
+            let resources = batch.iter().map(|(_, resource)| resource.clone()).collect();
+            let owner = run.owner.clone();
+            let compared = self.changes_of(ApplyResources { kind, resources, owner, force, adopts }).await?;
+            set = in_turn(move || set.add_compared(kind, compared).map(|()| set)).await??;
         }
         if force {
-            self.log_losses(
-                &self
-                    .count_losses(
-                        Intent { links: together.intent.links.clone(), ..Intent::default() },
-                        Effect::CostlyStep,
-                    )
-                    .await?,
-            );
+            let of_links = Intent { links: set.intent.links.clone(), ..Intent::default() };
+            self.log_losses(&self.count_losses(of_links, Effect::CostlyStep).await?);
         }
-        let switch = Switch {
-            deletes: force,
-            stage: (staged > 0).then(|| (stage::name_of(&run), staged)),
-            ..together.into_switch(self)?
-        };
-        let added = Vec::from_iter(
-            switch
-                .tenants
-                .iter()
-                .filter(|edit| edit.expects == Expects::Absent)
-                .map(|edit| edit.name.clone()),
-        );
+        let stage = (staged > 0).then(|| (stage::name_of(&run), staged));
+        let switch = Switch { deletes: force, stage, ..set.into_switch(self)? };
+        let mut added = Vec::new();
+        for edit in switch.tenants.iter().filter(|edit| edit.expects == Expects::Absent) {
+            added.push(edit.name.clone());
+        }
         match self.switch(switch).await {
             Err(status) if status.code() == Code::Aborted => return Ok(Attempt::Overtaken),
             other => other?,
@@ -226,7 +167,8 @@ impl Service {
             }
             _ => Status::aborted("overtaken"),
         };
-        let ([before, after], changes) = (switch.settings.clone().unwrap_or_default(), switch.actions.len());
+        let [before, after] = switch.settings.clone().unwrap_or_default();
+        let changes = switch.actions.len();
         let commit = async {
             self.commit_everywhere(None, RegistryChange::Switch(switch.into()), reach, explain)
                 .await

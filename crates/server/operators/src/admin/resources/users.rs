@@ -1,23 +1,24 @@
-//! Users as resources of `quartet apply`. A user keeps its secret, and a disabled user stays disabled, unless the file says otherwise.
+//! Users as resources. A user keeps its secret, and a disabled user stays disabled, unless a file says otherwise.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
-use futures::future::BoxFuture;
 use quartet_admin::carry_out;
-use quartet_admin::resources::UNFINISHED;
-use quartet_admin::resources::{Difference, GENERATED, Resource};
+use quartet_admin::resources::{Difference, Disabled, GENERATED, Resource, SecretChange, UserSpec};
 use quartet_admin::users::{ImportUsers, UserBatch, UserFields};
 use quartet_authentication::secret;
-use quartet_broker::{AnnotationKey, AnnotationKind, Broker, Page, Settings, User};
-use quartet_broker::{SecretEdit, TenantId, UserEdit};
+use quartet_broker::{
+    AnnotationKey, AnnotationKind, Broker, Page, SecretEdit, Settings, TenantId, User, UserEdit,
+};
 use quartet_replica::Replica;
 use serde_json::{Value, json};
 use tonic::Status;
 
-use super::Together;
-use super::declared_secrets;
-use super::{Outlook, ResourceKind, describe_deletion, deserialize_fields, without_empty_fields};
+use super::change_set::{Change, ChangeSet};
+use super::{
+    Catalogue, Outlook, Resolved, ResourceKind, declared_secrets, describe_deletion, deserialize_fields,
+    without_empty_fields,
+};
 use crate::admin::Service;
 use crate::admin::clock::Clock;
 use crate::admin::service::refused;
@@ -29,110 +30,12 @@ const PAGE: usize = 400;
 
 pub(super) struct Users;
 
-impl ResourceKind for Users {
+impl Catalogue for Users {
     fn list_names(&self, broker: &Broker, from: &str) -> Page<String> {
         let items = Vec::from_iter(
             broker.registry().users().after(from).take(PAGE).map(|user| user.name.to_string()),
         );
         Page { next: items.get(PAGE - 1).cloned(), items }
-    }
-
-    fn current_value(&self, broker: &Broker, name: &str) -> Value {
-        broker.registry().users().get(name).map_or(Value::Null, |user| {
-            without_empty_fields(spelled(
-                user,
-                broker.registry().tenants().name_of(user.tenant),
-                Clock::of(broker),
-            ))
-        })
-    }
-
-    fn value_after_change(
-        &self,
-        outlook: &mut Outlook,
-        resource: &Resource,
-        before: &Value,
-    ) -> Result<(Value, Option<String>), Status> {
-        let (Outlook { replica, warnings, notes, .. }, name) = (outlook, resource.name.as_str());
-        if resource.value.is_null() {
-            let lets_in = (before["disabled"] == true && before["tenant"].is_null()).then(|| {
-                "it is disabled, and without it a certificate or a JWT of its name gets in".to_owned()
-            });
-            return Ok((Value::Null, lets_in));
-        }
-        let mut given = complete(resource)?;
-        replica.read(|broker| check_client_ids(broker, &given))?;
-        let (old, secrets, clock) = replica.read(|broker| {
-            (broker.registry().users().get(name).cloned(), secrets_of(broker, name), Clock::of(broker))
-        });
-        let had_none = replica.read(|broker| declared_secrets::replaced_none(broker, name));
-        if given.no_secret && !given.keep_secret && !secrets.is_empty() {
-            if had_none {
-                given.no_secret = false;
-                warnings.push(format!("{name:?} was given a secret by hand, and keeps it; name it in the file, or remove no_secret"));
-            } else {
-                notes.push((AnnotationKind::ReplacedSecret.of(name), None));
-            }
-        }
-        let new = user_fields::edit(&given, None, clock)
-            .map_err(Status::invalid_argument)?
-            .applied_to(old.as_deref(), clock.wall);
-        let mut after = spelled(&new, given.tenant.as_deref(), clock);
-        let is_named = given.names_secret();
-        let same = user_fields::same_secret(&given, &secrets);
-        let replaced = replica.read(|broker| declared_secrets::replaced(broker, name));
-        let is_current = same.is_some() && same == secrets.first();
-        let is_replaced = !is_current
-            && user_fields::same_secret(&UserFields { scram: false, ..given.clone() }, replaced.as_slice())
-                .is_some();
-        let is_kept = is_replaced || given.keep_secret && !secrets.is_empty();
-        if is_replaced && !given.keep_secret {
-            warnings.push(format!(
-                "the secret of {name:?} was replaced by hand, and stays so; give the file the new one"
-            ));
-        } else if is_named && !is_kept && old.is_some() && (replaced.is_some() || had_none || !is_current) {
-            notes.push((AnnotationKind::ReplacedSecret.of(name), None));
-        }
-        if !is_kept && same.is_some() && !is_current && given.keep_old.is_none() {
-            return Err(refused(
-                "the file names the older of its two secrets; name the newer one, or add keep_old to go back",
-            ));
-        }
-        if replica.read(|broker| broker.registry().users().is_unfinished(name)) {
-            after[UNFINISHED] = true.into();
-        }
-        if is_kept && resource.value[GENERATED].is_string() && same.is_none() {
-            return Err(overtaken(name));
-        }
-        if given.disabled == Some(true)
-            && replica.read(|broker| {
-                broker.registry().annotation(&AnnotationKind::DisabledInScope.of(name)).is_some()
-            })
-        {
-            after["disabled"] = "by an operator".into();
-        }
-        if old.is_none() && !given.no_secret || is_named && !is_kept && !is_current {
-            let how = if given.keep_old.is_some() && !secrets.is_empty() { "second" } else { "new" };
-            (after["secret"], after["no_secret"], after["scram"]) =
-                (if is_named { how } else { GENERATED }.into(), false.into(), given.scram.into());
-        }
-        if let Some((text, (_, end))) =
-            given.keep_old.as_deref().zip(old.as_ref().and_then(|user| user.old_secret()))
-            && is_current
-            && !is_kept
-            && clock.read_end(text) != Ok(*end)
-        {
-            after["keep_old"] = text.into();
-        }
-        let after = without_empty_fields(after);
-        let of_move = || match after["tenant"].is_null() {
-            true => Some("without its tenant it sees all tenants".to_owned()),
-            false => {
-                describe_deletion(replica.read(|broker| broker.inspect().sessions_of(name).0), "session")
-            }
-        };
-        let of_move = (before["tenant"] != after["tenant"]).then(of_move).flatten();
-        Ok((after, of_move))
     }
 
     fn check_batch(
@@ -159,65 +62,214 @@ impl ResourceKind for Users {
     fn remaining_capacity(&self, broker: &Broker, settings: &Settings) -> usize {
         (settings.maximum_users as usize).saturating_sub(broker.registry().users().len())
     }
+}
 
-    fn add_to_switch(
+impl ResourceKind for Users {
+    type Spec = UserSpec;
+
+    fn find(&self, broker: &Broker, name: &str) -> Option<UserSpec> {
+        Some(spec_of(broker, broker.registry().users().get(name)?))
+    }
+
+    fn spell(&self, spec: &UserSpec) -> Value {
+        without_empty_fields(json!(spec))
+    }
+
+    fn read(&self, _: &Replica, _: &str, value: &Value) -> Result<UserSpec, Status> {
+        deserialize_fields(value)
+    }
+
+    fn resolve(
         &self,
-        together: &mut Together,
-        name: &str,
-        _: &Value,
-        after: &Value,
-    ) -> Result<(), Status> {
-        let user = (!after.is_null())
-            .then(|| together.replica.read(|broker| next_user(broker, name, after)))
-            .transpose()?;
-        together.intent.users.insert(name.into(), user);
-        Ok(())
+        outlook: &mut Outlook,
+        section: &Resource,
+        before: Option<&UserSpec>,
+    ) -> Result<Resolved<UserSpec>, Status> {
+        let name = section.name.as_str();
+        if section.value.is_null() {
+            let lets_in = before.is_some_and(|before| before.is_disabled() && before.tenant.is_none());
+            let risk = lets_in.then(|| {
+                "it is disabled, and without it a certificate or a JWT of its name gets in".to_owned()
+            });
+            return Ok(Resolved { after: None, risk });
+        }
+        let mut given = complete(section)?;
+        outlook.replica().read(|broker| check_client_ids(broker, &given))?;
+        keep_secret_given_by_hand(outlook, &mut given);
+        let mut after = outlook.replica().read(|broker| spec_after(broker, &given))?;
+        resolve_secret(outlook, &given, section.value[GENERATED].is_string(), &mut after)?;
+        let risk = match &after.tenant {
+            tenant if tenant.as_ref() == before.and_then(|before| before.tenant.as_ref()) => None,
+            None => Some("without its tenant it sees all tenants".to_owned()),
+            Some(_) => describe_deletion(
+                outlook.replica().read(|broker| broker.inspect().sessions_of(name).0),
+                "session",
+            ),
+        };
+        Ok(Resolved { after: Some(after), risk })
     }
 
-    fn apply_changes<'a>(
-        &'a self,
-        service: &'a Service,
-        changes: &'a [(Resource, Difference)],
-        force: bool,
-    ) -> BoxFuture<'a, Result<Vec<String>, Status>> {
-        Box::pin(async move {
-            let (gone, staying): (Vec<_>, Vec<_>) =
-                changes.iter().map(|(user, _)| user).partition(|user| user.value.is_null());
-            let users = changes
-                .iter()
-                .filter(|(user, _)| !user.value.is_null())
-                .map(|(user, change)| {
-                    // `obstacles` has checked whose sessions a new user gets.
-                    let mut fields =
-                        UserFields { end_sessions: force, keep_sessions: true, ..complete(user)? };
-                    if change.after["secret"].is_null() && change.after["keep_old"].is_null() {
-                        (fields.password, fields.secret, fields.hash) = (None, None, None);
-                    }
-                    fields.no_secret &= change.after["no_secret"] == true;
-                    Ok(fields)
-                })
-                .collect::<Result<_, Status>>()?;
-            let imported = carry_out(service, ImportUsers { body: UserBatch { users } }).await?;
-            if let Some(user) = staying
-                .iter()
-                .find(|user| user.value[GENERATED].is_string() && imported.kept.contains(&user.name))
-            {
-                return Err(overtaken(&user.name));
-            }
-            Ok([
-                imported.warnings,
-                service.remove_users(gone.iter().map(|user| user.name.as_str().into()).collect()).await?,
-            ]
-            .concat())
-        })
+    fn changes(
+        &self,
+        earlier: &ChangeSet,
+        name: &str,
+        _: Option<&UserSpec>,
+        after: Option<&UserSpec>,
+    ) -> Result<Vec<Change>, Status> {
+        let user =
+            after.map(|after| earlier.replica.read(|broker| next_user(broker, name, after))).transpose()?;
+        Ok(vec![Change::User(name.into(), user)])
     }
+}
+
+pub(in crate::admin) fn spec_of(broker: &Broker, user: &User) -> UserSpec {
+    let texts = |names: &[Box<str>]| names.iter().map(ToString::to_string).collect();
+    UserSpec {
+        tenant: broker.registry().tenants().name_of(user.tenant).map(str::to_owned),
+        groups: texts(user.groups.names()),
+        client_ids: texts(user.client_ids()),
+        only_own_client_ids: user.only_own_client_ids,
+        until: Clock::of(broker).end(user.until()),
+        note: user.note().to_owned(),
+        disabled: Disabled::Is(user.is_disabled),
+        no_secret: user.secret.is_none(),
+        scram: user.secret.as_ref().and_then(secret::scram_keys).is_some(),
+        ..UserSpec::default()
+    }
+}
+
+/// The spec of a user with these fields, before its new secret is considered.
+fn spec_after(broker: &Broker, given: &UserFields) -> Result<UserSpec, Status> {
+    let registry = broker.registry();
+    let clock = Clock::of(broker);
+    let edit = user_fields::edit(given, None, clock).map_err(Status::invalid_argument)?;
+    let user = edit.applied_to(registry.users().get(&given.name).map(|user| &**user), clock.wall);
+    let mut spec = spec_of(broker, &user);
+    // The tenant may be one that the same file adds.
+    spec.tenant = given.tenant.clone().filter(|name| !name.is_empty());
+    spec.unfinished = registry.users().is_unfinished(&given.name);
+    if given.disabled == Some(true)
+        && registry.annotation(&AnnotationKind::DisabledInScope.of(&given.name)).is_some()
+    {
+        spec.disabled = Disabled::By("by an operator".to_owned());
+    }
+    Ok(spec)
+}
+
+/// An unchanged `no_secret` does not end a secret that an operator has given the user since.
+fn keep_secret_given_by_hand(outlook: &mut Outlook, given: &mut UserFields) {
+    let name = given.name.as_str();
+    if !given.no_secret
+        || given.keep_secret
+        || outlook.replica().read(|broker| secrets_of(broker, name).is_empty())
+    {
+        return;
+    }
+    if outlook.replica().read(|broker| declared_secrets::replaced_none(broker, name)) {
+        outlook.warnings.push(format!(
+            "{name:?} was given a secret by hand, and keeps it; name it in the file, or remove no_secret"
+        ));
+        given.no_secret = false;
+    } else {
+        outlook.notes.push((AnnotationKind::ReplacedSecret.of(name), None));
+    }
+}
+
+/// Compares the secret of a file's user with those that it has, and writes into `after` how they change.
+fn resolve_secret(
+    outlook: &mut Outlook,
+    given: &UserFields,
+    is_generated: bool,
+    after: &mut UserSpec,
+) -> Result<(), Status> {
+    let name = given.name.as_str();
+    let replica = &outlook.node.replica;
+    let old = replica.read(|broker| broker.registry().users().get(name).cloned());
+    let secrets = replica.read(|broker| secrets_of(broker, name));
+    let replaced = replica.read(|broker| declared_secrets::replaced(broker, name));
+    let had_none = replica.read(|broker| declared_secrets::replaced_none(broker, name));
+    let is_named = given.names_secret();
+    let same = user_fields::same_secret(given, &secrets);
+    let is_current = same.is_some() && same == secrets.first();
+    let without_scram = || UserFields { scram: false, ..given.clone() };
+    let is_replaced =
+        !is_current && user_fields::same_secret(&without_scram(), replaced.as_slice()).is_some();
+    let is_kept = is_replaced || given.keep_secret && !secrets.is_empty();
+    if is_replaced && !given.keep_secret {
+        outlook.warnings.push(format!(
+            "the secret of {name:?} was replaced by hand, and stays so; give the file the new one"
+        ));
+    } else if is_named && !is_kept && old.is_some() && (replaced.is_some() || had_none || !is_current) {
+        outlook.notes.push((AnnotationKind::ReplacedSecret.of(name), None));
+    }
+    if !is_kept && same.is_some() && !is_current && given.keep_old.is_none() {
+        return Err(refused(
+            "the file names the older of its two secrets; name the newer one, or add keep_old to go back",
+        ));
+    }
+    if is_kept && is_generated && same.is_none() {
+        return Err(overtaken(name));
+    }
+    if old.is_none() && !given.no_secret || is_named && !is_kept && !is_current {
+        after.secret = Some(if !is_named {
+            SecretChange::Generated
+        } else if given.keep_old.is_some() && !secrets.is_empty() {
+            SecretChange::Second
+        } else {
+            SecretChange::New
+        });
+        after.no_secret = false;
+        after.scram = given.scram;
+    }
+    if is_current
+        && !is_kept
+        && let Some(text) = &given.keep_old
+        && let Some((_, end)) = old.as_ref().and_then(|user| user.old_secret())
+        && replica.read(Clock::of).read_end(text) != Ok(*end)
+    {
+        after.keep_old = Some(text.clone());
+    }
+    Ok(())
+}
+
+/// Writes and removes the users of a file. Their secrets are in the sections, and not in the specs. Returns warnings.
+pub(super) async fn write(
+    service: &Service,
+    differences: &[(Resource, Difference)],
+    force: bool,
+) -> Result<Vec<String>, Status> {
+    let mut users = Vec::new();
+    let mut gone = Vec::new();
+    for (section, difference) in differences {
+        let Some(after) = deserialize_fields::<Option<UserSpec>>(&difference.after)? else {
+            gone.push(section.name.as_str().into());
+            continue;
+        };
+        // `check_batch` has checked whose sessions a new user gets.
+        let mut fields = UserFields { end_sessions: force, keep_sessions: true, ..complete(section)? };
+        if after.secret.is_none() && after.keep_old.is_none() {
+            fields = UserFields { password: None, secret: None, hash: None, ..fields };
+        }
+        fields.no_secret &= after.no_secret;
+        users.push(fields);
+    }
+    let imported = carry_out(service, ImportUsers { body: UserBatch { users } }).await?;
+    for (section, _) in differences {
+        if section.value[GENERATED].is_string() && imported.kept.contains(&section.name) {
+            return Err(overtaken(&section.name));
+        }
+    }
+    let mut warnings = imported.warnings;
+    warnings.extend(service.remove_users(gone).await?);
+    Ok(warnings)
 }
 
 /// Parses and validates a user's section of the file, and fills in defaults for omitted fields.
 fn complete(Resource { name, value }: &Resource) -> Result<UserFields, Status> {
     let mut value = value.clone();
     if let Some(secret) = value.as_object_mut().and_then(|all| all.remove(GENERATED)) {
-        (value["secret"], value["keep_secret"]) = (secret, true.into());
+        value["secret"] = secret;
+        value["keep_secret"] = true.into();
     }
     let mut user: UserFields = deserialize_fields(&value)?;
     if !std::mem::replace(&mut user.name, name.clone()).is_empty() {
@@ -243,26 +295,22 @@ fn complete(Resource { name, value }: &Resource) -> Result<UserFields, Status> {
     Ok(user)
 }
 
-/// A user as a forecast needs it, from the value after a difference.
-fn next_user(broker: &Broker, name: &str, after: &Value) -> Result<User, Status> {
-    let list = |field: &str| {
-        deserialize_fields::<Option<Vec<Box<str>>>>(&after[field]).map(Option::unwrap_or_default)
-    };
+/// A user as a forecast needs it.
+fn next_user(broker: &Broker, name: &str, after: &UserSpec) -> Result<User, Status> {
     // A tenant that the same file adds has no id yet.
-    let tenant = membership::tenant_id(broker, after["tenant"].as_str().unwrap_or_default())
+    let tenant = membership::tenant_id(broker, after.tenant.as_deref().unwrap_or_default())
         .unwrap_or(Some(TenantId(NonZeroU32::MAX)));
+    let until = Clock::of(broker)
+        .read_end(after.until.as_deref().unwrap_or("never"))
+        .map_err(Status::invalid_argument)?;
     let edit = UserEdit {
         name: name.into(),
-        secret: (after["no_secret"] == true || after["secret"] == "new").then_some(SecretEdit::EndAll),
-        groups: Some(list("groups")?.into_iter().collect()),
-        is_disabled: Some(!after["disabled"].is_null()),
-        until: Some(
-            Clock::of(broker)
-                .read_end(after["until"].as_str().unwrap_or("never"))
-                .map_err(Status::invalid_argument)?,
-        ),
-        client_ids: Some(list("client_ids")?),
-        only_own_client_ids: Some(after["only_own_client_ids"] == true),
+        secret: after.ends_earlier_secrets().then_some(SecretEdit::EndAll),
+        groups: Some(after.groups.iter().map(|group| Box::<str>::from(group.as_str())).collect()),
+        is_disabled: Some(after.is_disabled()),
+        until: Some(until),
+        client_ids: Some(after.client_ids.iter().map(|id| id.as_str().into()).collect()),
+        only_own_client_ids: Some(after.only_own_client_ids),
         tenant: Some(tenant),
         ..UserEdit::default()
     };
@@ -293,18 +341,4 @@ fn check_client_ids(
         }
     }
     Ok(())
-}
-
-pub(in crate::admin) fn spelled(user: &User, tenant: Option<&str>, clock: Clock) -> Value {
-    json!({
-        "tenant": tenant,
-        "groups": user.groups.names(),
-        "client_ids": user.client_ids(),
-        "only_own_client_ids": user.only_own_client_ids,
-        "until": clock.end(user.until()),
-        "note": user.note(),
-        "disabled": user.is_disabled,
-        "no_secret": user.secret.is_none(),
-        "scram": user.secret.as_ref().and_then(secret::scram_keys).is_some(),
-    })
 }

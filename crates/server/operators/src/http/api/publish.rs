@@ -1,11 +1,14 @@
-//! Publishes MQTT messages over HTTP: handles `POST /api/v1/publish` and `POST /api/v1/publish/batch`.
+//! Publishes MQTT messages over HTTP: handles `POST /api/v1/publish` and `POST /api/v1/publish/batch`, and the first steps of
+//! `POST /api/v1/request` (`publish/request.rs`).
 //!
 //! ```text
 //!   room? ─► this machine, or TLS? ─► a token or a user? ─► the body ─► the log ─► a result for each message
 //!    429             403                  401, 503          400, 413    403, 422, 429, 503
 //! ```
 
+mod request;
 mod reserve;
+mod responses;
 mod results;
 
 use axum::body::Body;
@@ -13,10 +16,12 @@ use hyper::header::{AUTHORIZATION, CONTENT_ENCODING, ORIGIN, WWW_AUTHENTICATE};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode};
 use quartet_admin::exchanges::MAXIMUM_BATCH;
+use quartet_admin::nodes::HELD_BY_DEV;
 use quartet_authentication::OPERATOR_PREFIX;
 use quartet_broker::{IDEMPOTENCY_KEY, Message, TenantState, TokenRole};
 use quartet_clients::http_publishers::{HttpRefusal, HttpSender};
-use quartet_link::message_json::request;
+use quartet_configuration::tokens::Operator;
+use quartet_link::message_json::request as json_messages;
 use quartet_metrics::CountGauge;
 use quartet_packet::PublishProperty;
 use tokio::sync::Mutex;
@@ -48,6 +53,7 @@ struct Keyed {
 pub(in crate::http) enum PublishRoute {
     One,
     Batch,
+    Request,
 }
 
 impl PublishRoute {
@@ -55,9 +61,11 @@ impl PublishRoute {
         if request.method() != Method::POST {
             return None;
         }
-        match request.uri().path().strip_prefix("/api/v1/publish")? {
-            "" | "/" => Some(Self::One),
-            "/batch" | "/batch/" => Some(Self::Batch),
+        let path = request.uri().path().strip_prefix("/api/v1/")?;
+        match path.strip_suffix('/').unwrap_or(path) {
+            "publish" => Some(Self::One),
+            "publish/batch" => Some(Self::Batch),
+            "request" => Some(Self::Request),
             _ => None,
         }
     }
@@ -69,6 +77,7 @@ pub(super) struct Publishers {
     logins: UserLogins,
     bodies: BodyRoom,
     reserve: Reserve,
+    open_requests: request::OpenRequests,
     /// Lets only one batch be parsed at a time, so that a small request is delayed by at most one batch.
     reading_turn: Mutex<()>,
 }
@@ -96,10 +105,10 @@ impl Api {
         let metrics = &context.metrics.http;
         metrics.open.inc();
         let _open = Open(&metrics.open);
-        let verdicts = async {
+        let answered = async {
             let Publishers { bodies, reserve, .. } = &self.publishers;
             let in_reserve = if has_room { None } else { reserve.admit() };
-            let publisher = self
+            let (publisher, operator) = self
                 .authenticate_publisher(peer, &head, has_room || in_reserve.is_some(), &mut sender)
                 .await?;
             let counted = reserve.count(publisher.tenancy().map(|tenancy| tenancy.tenant.id));
@@ -107,13 +116,17 @@ impl Api {
                 return Err(HttpRefusal::Busy(body::NO_ROOM).into());
             }
             let read = counted.bodies.unwrap_or(bodies).messages(&head.headers, &mut body).await;
-            let (text, _room) = read.map_err(|status| match head.headers.get(CONTENT_ENCODING) {
+            let (text, room) = read.map_err(|status| match head.headers.get(CONTENT_ENCODING) {
                 Some(_) if status.code() == Code::InvalidArgument => {
                     Status::invalid_argument("the body cannot be read; send it without Content-Encoding")
                 }
                 _ => status,
             })?;
-            let messages = self.parse_messages(route, &publisher, &head, text).await?;
+            let (text, wait) = match route {
+                PublishRoute::Request => request::split_body(&text).map(|(text, wait)| (text, Some(wait)))?,
+                PublishRoute::One | PublishRoute::Batch => (text, None),
+            };
+            let mut messages = self.parse_messages(route, &publisher, &head, text).await?;
             if let Some(most) =
                 publisher.tenancy().and_then(|tenancy| tenancy.rate.exceeded_by(messages.len()))
             {
@@ -129,10 +142,18 @@ impl Api {
                 )
                 .into());
             }
-            Ok::<_, Refused>(self.publish_and_report(&publisher, messages, &sender).await)
+            if let Some(wait) = wait {
+                let keyed = messages.remove(0).map_err(Status::invalid_argument)?;
+                let caller = request::Caller { publisher, operator, sender: &sender, address: peer.address };
+                return Box::pin(self.send_request(caller, keyed, wait, room)).await;
+            }
+            Ok::<_, Refused>(results::answer(
+                route,
+                self.publish_and_report(&publisher, messages, &sender).await,
+            ))
         };
-        let answer = match verdicts.await {
-            Ok(verdicts) => results::answer(route, verdicts),
+        let answer = match answered.await {
+            Ok(answer) => answer,
             Err(refused) => {
                 // Do not record a missing login as a refusal: many clients first send each request without one, to get the challenge.
                 if refused.why != HttpRefusal::NoLogin {
@@ -153,14 +174,14 @@ impl Api {
         }
     }
 
-    /// Authenticates the publisher, and stores its name in `sender`.
+    /// Authenticates the publisher, and stores its name in `sender`. Also returns the operator, if it is one.
     async fn authenticate_publisher(
         &self,
         peer: HttpPeer,
         head: &Parts,
         has_room: bool,
         sender: &mut HttpSender<'_>,
-    ) -> Result<HttpPublisher, HttpRefusal> {
+    ) -> Result<(HttpPublisher, Option<Operator>), HttpRefusal> {
         let credentials = user_login::credentials(&head.headers);
         let basic_name = credentials.as_ref().and_then(|credentials| credentials.user_name.clone());
         sender.user = basic_name.as_ref().map(|name| name.as_str().to_owned()).unwrap_or_default();
@@ -170,11 +191,17 @@ impl Api {
         if let Some(why) = refusal(&self.config, peer, false) {
             return Err(HttpRefusal::Forbidden(why));
         }
+        if self.admin.handle.life.holds_clients() {
+            return Err(HttpRefusal::Unavailable(HELD_BY_DEV));
+        }
         match (self.requester(peer, head).await, credentials) {
             (Ok(Some(requester)), _) => {
                 sender.user = format!("{OPERATOR_PREFIX}{}", requester.operator.name);
                 if requester.operator.role == TokenRole::Write {
-                    return Ok(HttpPublisher::Operator(requester.operator.name));
+                    return Ok((
+                        HttpPublisher::Operator(requester.operator.name.clone()),
+                        Some(requester.operator),
+                    ));
                 }
                 self.forbid(requester.actor(&head.headers), format!("POST {}", head.uri.path())).await;
                 Err(HttpRefusal::Forbidden(super::only_for(&requester.operator)))
@@ -186,7 +213,7 @@ impl Api {
                 identity.principal.0.as_str().clone_into(&mut sender.user);
                 let tenancy = user_login::tenancy(&self.admin.handle, &identity)?;
                 sender.tenant = tenancy.as_ref().map(|tenancy| tenancy.tenant.clone());
-                Ok(HttpPublisher::User(identity, peer.address.ip().to_canonical(), tenancy))
+                Ok((HttpPublisher::User(identity, peer.address.ip().to_canonical(), tenancy), None))
             }
             (Ok(None), None) if head.headers.contains_key(AUTHORIZATION) => Err(HttpRefusal::Login(
                 "the header Authorization has no known token, no JWT and no Basic login",
@@ -218,13 +245,13 @@ impl Api {
         }
         let uses_property = self.admin.handle.replica.uses_keys();
         let read = |json: &str| parse_message_and_key(json, route, header, uses_property);
-        if route == PublishRoute::One {
+        if route != PublishRoute::Batch {
             return Ok(vec![read(&text)]);
         }
         let _turn = self.publishers.reading_turn.lock().await;
         tokio::task::yield_now().await;
         let messages =
-            request::split_batch(&text).map_err(|why| Status::invalid_argument(why.to_string()))?;
+            json_messages::split_batch(&text).map_err(|why| Status::invalid_argument(why.to_string()))?;
         if messages.len() > MAXIMUM_BATCH {
             return Err(Status::out_of_range(format!(
                 "a batch has at most {MAXIMUM_BATCH} messages; send the rest in another"
@@ -277,7 +304,7 @@ fn parse_message_and_key(
     header: Option<&[u8]>,
     uses_property: bool,
 ) -> Result<Keyed, String> {
-    let (own, message) = request::read(json).map_err(|why| why.to_string())?;
+    let (own, message) = json_messages::read(json).map_err(|why| why.to_string())?;
     if route == PublishRoute::Batch && own.is_none() && header.is_some() {
         return Err(
             "the header Idempotency-Key does not protect a batch; give each message the field key".to_owned()

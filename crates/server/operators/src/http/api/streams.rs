@@ -1,5 +1,7 @@
 //! Long-running responses: backups, packet traces, and MQTT over WebSocket.
 
+use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +16,7 @@ use quartet_admin::nodes::Backup;
 use quartet_websocket::{Origins, UpgradeRules, answer_upgrade};
 use serde_json::json;
 use tokio::io::copy;
+use tokio::net::UnixStream;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 use tonic::Status;
@@ -22,7 +25,8 @@ use super::Requester;
 use super::sign_in::SignIns;
 use crate::admin::Service;
 use crate::http::answer::Answer;
-use quartet_clients::connection_task::operator;
+use quartet_clients::connection_task::over_http::{self, HttpLogin};
+use quartet_metrics::ProtocolLabel;
 
 /// The maximum number of open traces and WebSockets. It is a quarter of the HTTP port's own connections, so that probes can always connect.
 const MAXIMUM_OPEN: usize = 16;
@@ -79,10 +83,11 @@ impl Streams {
         let rules = UpgradeRules { path: None, origins: &Origins::Any, local_port: None, forwarded: false };
         let (response, _) = answer_upgrade(&http.map(drop), &rules)
             .map_err(|why| Status::invalid_argument(why.to_string()))?;
-        let (who, address) = (requester.operator.clone(), requester.peer.address);
+        let login = HttpLogin::of_operator(&requester.operator)?;
+        let address = requester.peer.address;
         let allowed = self.while_allowed(requester)?;
         let _clients = self.clients.enter();
-        let mut task = operator::spawn(&self.admin.handle.context, &who, address)?;
+        let mut task = self.connect(login, address, ProtocolLabel::WebSocket)?;
         tokio::spawn(async move {
             let Ok(upgraded) = upgraded.await else { return };
             let ((mut from_page, mut to_page), (mut from_task, mut to_task)) =
@@ -95,6 +100,20 @@ impl Streams {
         });
         let switch = Answer::empty(StatusCode::SWITCHING_PROTOCOLS);
         Ok(response.headers().iter().fold(switch, |answer, (name, value)| answer.with(name.clone(), value)))
+    }
+
+    /// Starts a connection task among the clients, and returns the socket that leads to it.
+    pub(super) fn connect(
+        &self,
+        login: HttpLogin,
+        address: SocketAddr,
+        protocol: ProtocolLabel,
+    ) -> io::Result<UnixStream> {
+        let socket = {
+            let _clients = self.clients.enter();
+            over_http::spawn(&self.admin.handle.context, login, address, protocol)?
+        };
+        UnixStream::from_std(socket)
     }
 
     /// Takes one of the `MAXIMUM_OPEN` slots. The returned future holds it, and completes when the credential becomes invalid or its role

@@ -81,7 +81,7 @@ pub(super) fn tenancy(node: &Handle, identity: &ClientIdentity) -> Result<Option
     node.replica.read(|broker| {
         match broker.registry().tenant_for(&identity.principal.0, identity.tenant.as_deref()) {
             Err(_) => Err(HttpRefusal::Forbidden("the tenant does not exist, or is not that of this user")),
-            Ok(None) if node.needs_tenant => Err(HttpRefusal::Forbidden(
+            Ok(None) if node.listeners.all_need_a_tenant() => Err(HttpRefusal::Forbidden(
                 "the listeners of this node take a password only for a tenant, and this user has none",
             )),
             Ok(tenant) => Ok(tenant.map(|tenant| node.context.tenant_rates.tenancy(broker, tenant))),
@@ -126,7 +126,7 @@ async fn identify(
 ) -> Result<ClientIdentity, HttpRefusal> {
     let (ip, name) =
         (address.ip().to_canonical(), credentials.user_name.as_ref().map_or("", |name| name.as_str()));
-    if node.needs_certificates {
+    if node.listeners.all_need_certificates() {
         return Err(HttpRefusal::Forbidden(
             "all listeners of this node need a client certificate, so a password is not enough",
         ));

@@ -18,7 +18,7 @@ pub(super) type Verdict = Result<Published, Refused>;
 pub(super) struct Refused {
     pub(super) why: HttpRefusal,
     /// The error message. It is shown only to the sender, since it may quote the request.
-    text: String,
+    pub(super) text: String,
 }
 
 impl From<HttpRefusal> for Refused {
@@ -45,8 +45,8 @@ impl Refused {
 
 pub(super) fn verdict(result: PublishResult) -> Verdict {
     Err(Refused::from(match result? {
-        Some(PublishOutcome::Published) => return Ok(Published { repeated: false }),
-        Some(PublishOutcome::Repeated) => return Ok(Published { repeated: true }),
+        Some(PublishOutcome::Published(receivers)) => return Ok(Published { repeated: false, receivers }),
+        Some(PublishOutcome::Repeated) => return Ok(Published { repeated: true, receivers: None }),
         Some(PublishOutcome::KeyInUse) => HttpRefusal::KeyInUse,
         Some(PublishOutcome::Refused(limit)) => HttpRefusal::Limit(limit),
         Some(PublishOutcome::Denied) => HttpRefusal::Denied,
@@ -93,6 +93,7 @@ fn of_batch(verdicts: Vec<Verdict>) -> Answer {
     let result = |verdict: Verdict| MessageResult {
         status: status(&verdict),
         repeated: verdict.as_ref().ok().map(|published| published.repeated),
+        receivers: verdict.as_ref().ok().and_then(|published| published.receivers),
         error: verdict.err().map(|refused| refused.text),
     };
     let results = BatchResults { error, results: verdicts.into_iter().map(result).collect() };
