@@ -1,6 +1,7 @@
 //! `quartet init`: writes the configuration, certificates and install files of a new production cluster.
 
 mod directory;
+mod growth;
 mod kubernetes;
 mod next_steps;
 mod plan;
@@ -29,7 +30,7 @@ use questions::ask;
 
 const USUAL_DIRECTORY: &str = "quartet-cluster";
 
-/// Write the files of a new cluster for production
+/// Write the files of a new cluster for production, or add nodes to them
 ///
 /// Each node gets its configuration and certificate, TLS for clients, an ACL that restricts each device to
 /// its own topics, and the console. The load balancer passes TLS through to the nodes. The command starts
@@ -37,12 +38,16 @@ const USUAL_DIRECTORY: &str = "quartet-cluster";
 ///
 /// In a terminal, the command prompts for values that the flags do not give.
 ///
+/// With --add-node it changes the directory that it has written before. A new node gets a certificate, and
+/// a copy of another node's files. The seeds, the balancer and the targets of Prometheus then name it.
+///
 /// Examples:
 ///   quartet init
 ///   quartet init --node a=10.0.0.1 --node b=10.0.0.2 --node c=10.0.0.3 --balancer 10.0.0.10 --host mqtt.example.org
 ///   quartet init --node a=10.0.1.1@room-a --node b=10.0.2.1@room-b --witness w=10.0.3.1@office --host mqtt.example.org
 ///   quartet init --compose --host mqtt.example.org
 ///   quartet init --kubernetes --host mqtt.example.org --image registry.example.org/quartet:0.9.0
+///   quartet init --add-node d=10.0.0.4 --add-node e=10.0.0.5
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Arguments {
@@ -71,7 +76,12 @@ pub(crate) struct Arguments {
     #[arg(long)]
     strict: bool,
 
-    /// A new directory for the files [default: quartet-cluster]
+    /// Add this node to the cluster in --into; may be repeated. With several sites, write NAME=ADDRESS@SITE, and for containers only NAME
+    #[arg(long = "add-node", value_name = "NAME=ADDRESS",
+        conflicts_with_all = ["nodes", "witness", "standby", "hosts", "certificate", "key", "strict", "balancer", "containers", "image"])]
+    added: Vec<String>,
+
+    /// A new directory for the files; with --add-node, that of the cluster [default: quartet-cluster]
     #[arg(long, value_name = "DIR")]
     into: Option<PathBuf>,
 
@@ -106,6 +116,7 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         certificate,
         key,
         strict,
+        added,
         into,
         balancer,
         package,
@@ -113,6 +124,18 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         kubernetes,
         image,
     } = arguments;
+    if let Some(package) = &package {
+        ensure!(
+            package.is_file(),
+            "{}: there is no such file; `make release` builds the package",
+            package.display()
+        );
+    }
+    if !added.is_empty() {
+        let steps = growth::add_nodes(&into.unwrap_or(USUAL_DIRECTORY.into()), &added, package.as_deref())?;
+        write!(anstream::stdout(), "{steps}")?;
+        return Ok(ExitCode::SUCCESS);
+    }
     nodes.extend(witness.map(|node| PlannedNode { role: NodeRole::Witness, ..node }));
     nodes.extend(standby.into_iter().map(|node| PlannedNode { role: NodeRole::Standby, ..node }));
     let (balancer, further_balancers) = (balancer.first().copied(), balancer.into_iter().skip(1).collect());
@@ -145,13 +168,6 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         None => USUAL_DIRECTORY.into(),
     };
     check_unused(&into)?;
-    if let Some(package) = &package {
-        ensure!(
-            package.is_file(),
-            "{}: there is no such file; `make release` builds the package",
-            package.display()
-        );
-    }
     let image = image.unwrap_or_else(|| format!("quartet:{}", env!("CARGO_PKG_VERSION")));
     let plan = InitPlan {
         platform,

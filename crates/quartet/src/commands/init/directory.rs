@@ -4,6 +4,7 @@
 //!   DIR/certs/      the CA with its key, and an operator's certificate
 //!   DIR/NODE/       quartet.toml, access-list, link-secrets/, the node's certificate; for a machine also install and the package
 //!   DIR/balancer/   haproxy.cfg; for a machine also install
+//!   DIR/prometheus-targets.json   for machines
 //! ```
 //! Only its owner may enter DIR. For containers the files in it are readable, since the nodes run as another user.
 
@@ -15,7 +16,7 @@ use anyhow::Context;
 use quartet_configuration::{Config, Overrides};
 use quartet_edge::tls::holder::HolderRole;
 
-use super::plan::{InitPlan, PlannedNode, Platform};
+use super::plan::{HTTP_PORT, InitPlan, PlannedNode, Platform, TARGETS_FILE};
 use super::{kubernetes, texts};
 use crate::certificate::authority::{Authority, Holder};
 use crate::commands::import::unwritable;
@@ -28,8 +29,8 @@ pub(super) const AUTHORITY_DAYS: u32 = 30 * 365;
 /// days.
 pub(super) const NODE_DAYS: u32 = 820;
 
-const READABLE: u32 = 0o644;
-const OPEN: u32 = 0o755;
+pub(super) const READABLE: u32 = 0o644;
+pub(super) const OPEN: u32 = 0o755;
 const CLOSED: u32 = 0o700;
 
 pub(super) fn write(plan: &InitPlan, into: &Path, package: Option<&Path>) -> anyhow::Result<()> {
@@ -57,11 +58,7 @@ pub(super) fn write(plan: &InitPlan, into: &Path, package: Option<&Path>) -> any
             [issued.key, issued.certificate].iter().try_for_each(|path| set_mode(path, READABLE))?;
             continue;
         }
-        write_file(&own.join("install"), texts::INSTALL_NODE, OPEN)?;
-        if let Some(package) = package {
-            fs::copy(package, own.join("quartet.deb"))
-                .with_context(|| format!("{} cannot be copied", package.display()))?;
-        }
+        write_installer(&own, package)?;
     }
     for (name, address) in plan.balancers() {
         let balancer = into.join(name);
@@ -71,11 +68,27 @@ pub(super) fn write(plan: &InitPlan, into: &Path, package: Option<&Path>) -> any
     if is_compose {
         return write_file(&into.join("compose.yaml"), &texts::compose(plan), READABLE);
     }
+    let targets = Vec::from_iter(plan.nodes.iter().map(|node| node.at(HTTP_PORT)));
+    write_file(
+        &into.join(TARGETS_FILE),
+        &format!("{:#}\n", serde_json::json!([{ "targets": targets }])),
+        READABLE,
+    )?;
     let operator = Holder { role: HolderRole::Operator, name: "admin".to_owned(), hosts: Vec::new() };
     authority.issue(&certs, &operator, NODE_DAYS)?;
     super::written::WrittenCluster::open(into)?.hand_out()?;
     plan.balancers()
         .try_for_each(|(name, _)| write_file(&into.join(name).join("install"), texts::INSTALL_BALANCER, OPEN))
+}
+
+/// Writes what installs the node of the directory `own` on its machine.
+pub(super) fn write_installer(own: &Path, package: Option<&Path>) -> anyhow::Result<()> {
+    write_file(&own.join("install"), texts::INSTALL_NODE, OPEN)?;
+    if let Some(package) = package {
+        fs::copy(package, own.join("quartet.deb"))
+            .with_context(|| format!("{} cannot be copied", package.display()))?;
+    }
+    Ok(())
 }
 
 fn write_kubernetes(plan: &InitPlan, into: &Path, authority: &Authority) -> anyhow::Result<()> {
@@ -115,6 +128,6 @@ pub(super) fn write_file(path: &Path, text: &str, mode: u32) -> anyhow::Result<(
     set_mode(path, mode)
 }
 
-fn set_mode(path: &Path, mode: u32) -> anyhow::Result<()> {
+pub(super) fn set_mode(path: &Path, mode: u32) -> anyhow::Result<()> {
     fs::set_permissions(path, Permissions::from_mode(mode)).with_context(|| unwritable(path))
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::directory::NODE_DAYS;
 use super::kubernetes::NAMESPACE;
-use super::plan::{CLIENT_PORTS, CLUSTER_PORT, HTTP_PORT, InitPlan, Platform};
+use super::plan::{CLIENT_PORTS, CLUSTER_PORT, HTTP_PORT, InitPlan, Platform, TARGETS_FILE};
 use crate::commands::shell::quoted;
 
 /// Returns the instructions for starting the new cluster. `has_package` says whether the Debian package was copied into the nodes'
@@ -67,6 +67,9 @@ pub(super) fn text(plan: &InitPlan, into: &Path, has_package: bool) -> Result<St
         "\nMake a token for the console at {console}:\n  {on_a_node} token add admin --role write"
     )?;
     backups(&mut out, plan, into, &on_a_node)?;
+    if matches!(plan.platform, Platform::Machines(_)) {
+        writeln!(out, "\nPrometheus finds the nodes in {} (file_sd_configs).", path(TARGETS_FILE))?;
+    }
     writeln!(out, "\n{who} need the CA, {authority}.")?;
     writeln!(out, "Keep {} safe: whoever has it can join the cluster.", path("certs/authority.key"))?;
     writeln!(
@@ -118,10 +121,8 @@ fn machines(out: &mut String, plan: &InitPlan, into: &Path, has_package: bool) -
             "Install the package on each machine, and then its node:"
         }
     )?;
-    let install = |out: &mut String, name: &str, host: &str| {
-        let remote = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
-        writeln!(out, "  scp -r {} {remote}:\n  ssh -t {host} sudo {name}/install", quoted(&into.join(name)))
-    };
+    let install =
+        |out: &mut String, name: &str, host: &str| writeln!(out, "{}", install_commands(into, name, host));
     plan.nodes.iter().try_for_each(|node| install(out, &node.name, &node.host))?;
     match balancer {
         Some(_) => writeln!(out, "\nInstall the balancer, and point {} at it:", plan.host)?,
@@ -134,4 +135,10 @@ fn machines(out: &mut String, plan: &InitPlan, into: &Path, has_package: bool) -
     plan.balancers().try_for_each(|(name, address)| {
         install(out, &name, &address.map_or_else(|| plan.host.clone(), |ip| ip.to_string()))
     })
+}
+
+/// The commands that bring the directory `name` to its machine, and install it there.
+pub(super) fn install_commands(into: &Path, name: &str, host: &str) -> String {
+    let remote = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
+    format!("  scp -r {} {remote}:\n  ssh -t {host} sudo {name}/install", quoted(&into.join(name)))
 }

@@ -16,9 +16,12 @@ pub(super) const PROXIED_PORTS: [u16; 2] = [8884, 8084];
 pub(super) const CLUSTER_PORT: u16 = 2883;
 pub(super) const HTTP_PORT: u16 = 9884;
 
+/// The nodes for Prometheus, in the format of its `file_sd_configs`.
+pub(super) const TARGETS_FILE: &str = "prometheus-targets.json";
+
 /// Names that a node may not have, because other files and directories of the output use them.
-const RESERVED: [&str; 7] =
-    ["admin", "public", "authority", "balancer", "certs", "compose.yaml", "README.txt"];
+const RESERVED: [&str; 8] =
+    ["admin", "public", "authority", "balancer", "certs", "compose.yaml", "README.txt", TARGETS_FILE];
 
 /// A node, and the IP address or host name of its machine.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -157,16 +157,7 @@ backend {name}-nodes
 pub(super) fn compose(plan: &InitPlan) -> String {
     let (image, [mqtt, websocket]) = (&plan.image, CLIENT_PORTS);
     let names = Vec::from_iter(plan.nodes.iter().map(|node| node.name.as_str()));
-    let services = names.iter().zip(HTTP_PORT..).map(|(name, console)| {
-        format!(
-            "  {name}:
-    <<: *node
-    ports: [\"127.0.0.1:{console}:{HTTP_PORT}\"]
-    volumes: [./{name}:/etc/quartet/config:ro, {name}:/var/lib/quartet]
-
-"
-        )
-    });
+    let services = names.iter().zip(HTTP_PORT..).map(|(name, console)| compose_service(name, console));
     format!(
         r#"# Written by `quartet init`. All nodes are on one machine, so the cluster outlives a process and not the machine.
 
@@ -190,5 +181,17 @@ volumes:
 {}"#,
         String::from_iter(services),
         String::from_iter(names.iter().map(|name| format!("  {name}:\n"))),
+    )
+}
+
+/// The service of one node in `compose.yaml`. `console` is the port of the machine that leads to its console.
+pub(super) fn compose_service(name: &str, console: u16) -> String {
+    format!(
+        "  {name}:
+    <<: *node
+    ports: [\"127.0.0.1:{console}:{HTTP_PORT}\"]
+    volumes: [./{name}:/etc/quartet/config:ro, {name}:/var/lib/quartet]
+
+"
     )
 }

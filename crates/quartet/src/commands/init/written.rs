@@ -29,16 +29,16 @@ pub(crate) struct WrittenCluster {
     root: PathBuf,
     certs: PathBuf,
     /// The directories of the nodes. There are none for Kubernetes.
-    nodes: Vec<PathBuf>,
+    pub(super) nodes: Vec<PathBuf>,
     /// An exclusive lock on the directory, because two concurrent rotations could lose the key of a CA.
     _lock: fs::File,
 }
 
-fn read(path: &Path) -> anyhow::Result<String> {
+pub(super) fn read(path: &Path) -> anyhow::Result<String> {
     fs::read_to_string(path).with_context(|| path.display().to_string())
 }
 
-fn entries(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
+pub(super) fn entries(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let all = fs::read_dir(directory).with_context(|| directory.display().to_string())?;
     let mut all = all.map(|entry| Ok(entry?.path())).collect::<anyhow::Result<Vec<_>>>()?;
     all.sort();

@@ -171,4 +171,5 @@ if quartet cluster wait --timeout 3s 2>/dev/null; then
   for _ in 1 2 3 4 5 6 7 8 9; do quartet healthcheck >/dev/null 2>&1 && exit; sleep 1; done
   exec quartet healthcheck
 fi
-echo "This node runs. The cluster forms when all of its nodes run: \`quartet status\` shows them."
+echo "This node runs. The cluster forms when all of its nodes run: \`quartet status\` shows them. \
+A node of \`quartet init --add-node\` waits for \`quartet cluster add\`."
