@@ -154,6 +154,7 @@ bench-bystander: ## How long a client waits beside heavy ones, and on a sick nod
 bench-tenants: ## 10,000 tenants beside none (docs/measurements.md)
 bench-neighbours: ## A quiet tenant beside one that is at all its quotas (docs/measurements.md)
 bench-looks: ## How long a scrape, a status or a list holds up a large cluster (docs/measurements.md)
+bench-temporary: ## How long a local cluster takes to start and to stop (docs/measurements.md)
 bench-links: setup-tests ## Links to PostgreSQL, Kafka and a second cluster (docs/measurements.md)
 
 $(filter-out bench-bounds,$(filter bench-%,$(TARGETS))): bench-%: $(MEASURED)

@@ -1,5 +1,6 @@
 //! The commands, probes and texts for operators.
 
+mod acl_owner;
 pub(crate) mod answers;
 pub(crate) mod apply;
 mod apply_owners;
@@ -15,7 +16,9 @@ mod health;
 mod http;
 pub(crate) mod import;
 mod init;
+mod init_growth;
 mod install;
+mod json;
 mod log;
 mod log_lines;
 mod operators;
@@ -23,8 +26,11 @@ mod plans;
 mod plans_in_pages;
 mod plans_of_access;
 mod reload;
+mod requests;
+mod sent_back;
 mod settings;
 mod strict;
+mod temporary;
 mod trace;
 mod waiting;
 mod why;

@@ -1,10 +1,13 @@
 //! The configuration is read again while the node runs: after SIGHUP, and when an operator asks.
 
 use std::fs;
+use std::net::{SocketAddr, TcpListener};
 
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
-use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, quartet, story, unique};
+use quartet_tests::{
+    Client, Cluster, ClusterOptions, Connect, LIMIT, Version, quartet, story, unique, until,
+};
 
 /// The identifier of the CONNACK property Receive Maximum.
 const RECEIVE_MAXIMUM: u8 = 0x21;
@@ -52,4 +55,52 @@ fn reload_applies_reloadable_keys_and_reports_those_that_need_a_restart() -> Res
 
 fn told(client: &Client) -> Option<u32> {
     client.connack().and_then(|connack| connack.connack_number(RECEIVE_MAXIMUM))
+}
+
+#[test]
+fn reload_adds_changes_and_removes_a_listener_and_its_connections_stay() -> Result<()> {
+    story(LIMIT, async {
+        let cluster = Cluster::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;
+        let file = cluster.node_directory(0).join("quartet.toml");
+        let first = fs::read_to_string(&file)?;
+        let reload = async |listeners: &[(SocketAddr, &str)], code| {
+            let section = |(address, anonymous): &(SocketAddr, &str)| {
+                format!("[[listener]]\naddress = \"{address}\"\nanonymous = \"{anonymous}\"\n")
+            };
+            // In front of the others, so that each of those gets another number.
+            let new = listeners.iter().map(section).collect::<String>() + "[[listener]]";
+            fs::write(&file, first.replacen("[[listener]]", &new, 1))?;
+            cluster.run(0, &["reload"]).await?.expect_code(code)
+        };
+        let connect = async |address| {
+            Client::connect_once(address, &Connect::clean(Version::V5, unique("reload"))).await
+        };
+        let mut untouched = connect(cluster.address(0)).await?;
+        let added = SocketAddr::new(cluster.address(0).ip(), 1999);
+        let taken = TcpListener::bind((added.ip(), 0))?;
+
+        reload(&[(added, "allow"), (taken.local_addr()?, "allow")], 1).await?.says(&["already in use"])?;
+        ensure!(connect(added).await.is_err(), "a refused reload has opened a listener");
+
+        let done = reload(&[(added, "allow")], 0).await?;
+        ensure!(
+            done.stdout.lines().all(|line| line.starts_with("listener.0.") && line.contains("done")),
+            "{done:?}"
+        );
+        let mut client = connect(added).await?;
+
+        reload(&[(added, "deny")], 0).await?.says(&[
+            "anonymous",
+            &format!("{added} has new rules"),
+            "1 open connection",
+        ])?;
+        ensure!(connect(added).await.is_err(), "an anonymous client is admitted");
+        client.ping().await?;
+
+        reload(&[], 0).await?.says(&[&format!("{added} is closed")])?;
+        until("the port is free", || async { Ok(TcpListener::bind(added).is_ok()) }).await?;
+        client.ping().await?;
+        untouched.ping().await?;
+        connect(cluster.address(0)).await?.ping().await
+    })
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the client libraries and programs that the tests run, outside the clone, and prints where one sort is:
-#   tests/clients/setup.sh python    paho, aiomqtt, gmqtt; prints the interpreter that finds them
+#   tests/clients/setup.sh python    paho, aiomqtt, gmqtt, pytest; prints the interpreter that finds them
 #   tests/clients/setup.sh node      MQTT.js; prints the directory for NODE_PATH
 #   tests/clients/setup.sh node-red  Node-RED; prints the directory of its modules
 #   tests/clients/setup.sh browser   Playwright without its browsers, axe and MQTT.js; prints the directory for NODE_PATH

@@ -105,6 +105,15 @@ podman start quartet-alone >/dev/null
 within 30 "the node is ready again" check quartet-alone
 [ "$(timeout 30 "$quartet" sub -h "$(address quartet-alone)" -i bob -c -q 2 -t 'demo/#' -C 1)" = second ]
 
+step "a temporary cluster, as docs/testing.md starts it"
+podman rm -f -v quartet-alone >/dev/null
+podman run -d --name quartet-alone "quartet:$version" dev --temporary --listen 0.0.0.0 --port 1883 >/dev/null
+is_ready() { podman logs quartet-alone | grep '"url"'; }
+within 30 "it says where it is" is_ready
+"$quartet" pub -h "$(address quartet-alone)" -q 2 -t demo/t -m x
+podman stop -t 30 quartet-alone >/dev/null
+[ "$(podman inspect quartet-alone --format '{{.State.ExitCode}}')" = 0 ]
+
 step "the Compose project: three nodes, HAProxy, Prometheus"
 play() { # image, package, command in JSON: Debian's program under the image's name
   local image=$1

@@ -126,6 +126,11 @@ fn steady_json(key: &str, value: &mut Value) {
                 fields.remove("presence");
                 fields.remove("traffic");
             }
+            // The last release neither names the owner of the ACL, nor counts receivers. `acl_owner.rs` and `requests.rs` check those.
+            if fields.contains_key("loaded") {
+                fields.remove("owner");
+            }
+            fields.remove("receivers");
             // Whether a killed node has missed a QoS 0 message is chance.
             fields.remove("drops");
             // Mask a link's runtime status, because its task starts and stops on its own. Mask a backup's size, which depends on the

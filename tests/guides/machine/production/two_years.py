@@ -14,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from traffic import Traffic
 
-NODES = 1, 2, 3
+NODES = [1, 2, 3]
 AUTHORITY = "quartet-cluster/certs/authority.pem"
 OPERATOR = f"--address 10.0.1.1:2883 --authority {AUTHORITY}"
 OPERATOR += " --certificate quartet-cluster/certs/admin.pem --key quartet-cluster/certs/admin.key"
@@ -178,6 +178,36 @@ def a_new_ca_is_added(traffic):
         client.socket().context.load_verify_locations(AUTHORITY)
 
 
+def the_cluster_grows(traffic):
+    """Types what `quartet init` prints, while the CA is half replaced. Meanwhile no node has an alarm that it had not before."""
+
+    def alarms():
+        return {(alarm["kind"], alarm["severity"]) for alarm in json.loads(tries(f"quartet status --json {OPERATOR}").stdout)["alarms"]}
+
+    before, seen, ending = alarms(), set(), threading.Event()
+    reconnects = [publisher.reconnects for publisher in traffic.publishers]
+
+    def watch():
+        while not ending.wait(0.2):
+            seen.update(alarms())
+
+    steps = run("quartet init --add-node node-4=10.0.1.4 --add-node node-5=10.0.1.5")
+    with ThreadPoolExecutor() as threads:
+        watching = threads.submit(watch)
+        try:
+            for line in steps.replace("BALANCER", "10.0.1.10").splitlines():
+                if line.startswith("  "):
+                    run(line)
+        finally:
+            ending.set()
+        watching.result()
+    NODES.extend([4, 5])
+    # A new node is not serving while it copies the state.
+    assert {kind for kind, _ in seen - before} <= {"not-serving"} and alarms() <= before, (before, seen, status())
+    assert "tolerates the loss of 2 nodes" in status() and "access.file differs" in status(), status()
+    assert reconnects == [publisher.reconnects for publisher in traffic.publishers]
+
+
 def the_new_ca_signs(_):
     run("quartet cert rotate switch; quartet cert rotate switch")
     install_all()
@@ -205,6 +235,7 @@ def main():
         certificates_are_renewed,
         a_link_is_added,
         a_new_ca_is_added,
+        the_cluster_grows,
         the_new_ca_signs,
         the_old_ca_ends,
     ]:
