@@ -66,6 +66,13 @@ impl LocalBoot {
         self.update(self.is_live.then_some(cursor));
     }
 
+    /// Proposes a NodeUp or NodeDown again without waiting for its interval, because it may be lost.
+    pub(crate) fn propose_again(&mut self) {
+        if self.due.is_some() && matches!(self.phase, Phase::Stored | Phase::Retired) {
+            self.due = Some(Moment::START);
+        }
+    }
+
     /// Records whether the replicated state lists this node as up, and whether a stopping node's last commands are applied. `cursor` is the
     /// sequence number of the node's last applied command, or `None` if the node is not listed as up.
     pub(crate) fn update(&mut self, cursor: Option<CommandNumber>) {

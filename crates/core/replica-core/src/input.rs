@@ -86,6 +86,8 @@ pub enum Input<'a> {
     /// The old socket of a client that has reconnected elsewhere has been read, as [`ReadToEnd`](crate::Output::ReadToEnd) requested. All
     /// its commands have been passed to the member.
     WasRead(Ticket),
+    /// Something that kept this node from serving is over, so the next check should not wait for its time.
+    GateOpened,
     /// The process is stopping, so the member should declare this node down for good. Pass in all commands from the outbox first.
     Retire,
 }

@@ -164,6 +164,7 @@ impl Member {
                 self.hurry();
                 self.end_waits(outputs);
             }
+            Input::GateOpened => self.check_due = Moment::START,
             Input::Retire => {
                 self.boot.retire(
                     now + self.config.last_commands,
@@ -506,6 +507,9 @@ impl Member {
     ) {
         self.stream = leader.map(|leader| Stream::new(leader, now));
         outputs.push(Output::CloseStream);
+        if leader.is_some() {
+            self.boot.propose_again();
+        }
         let leads = leader == Some(self.config.node);
         if self.leader.take_if(|current| !leads || current.term != term).is_some() {
             outputs.push(Output::EndPeerStreams);
@@ -532,6 +536,7 @@ impl Member {
         if is_refused {
             outputs.extend([Output::Notice(Notice::EntryRefused), Output::EndPeerStreams]);
             self.end_stream(now, StreamEnd::Broken, outputs);
+            self.boot.propose_again();
         }
     }
 

@@ -123,7 +123,8 @@ pub(crate) async fn run(
         if let Some(key) = &parts.config.shared_key {
             key.enter(closed_port::stage_of(&disk)?);
         }
-        let (pristine, noted) = (disk.log.is_pristine(), first_rules::noted(&disk.log)?);
+        let pristine = disk.log.is_pristine();
+        let mut noted = first_rules::noted(&disk.log)?;
         gates.first_rules.store(noted.is_some(), Ordering::Release);
         gates.keep(&disk.log).await?;
         *gates.unused_restore.lock() = notes::unused_restore(&disk.log, &parts.config.placement)?;
@@ -152,10 +153,11 @@ pub(crate) async fn run(
             let members = quartet_raft_log::Membership::new(vec![voters], members)
                 .map_err(|error| Error::Raft { why: error.to_string() })?;
             formed.raft.initialize(members).await.map_err(|error| Error::Raft { why: error.to_string() })?;
-            first_rules::put_in_force(&formed, gates, Pending::Own(cluster_version)).await?;
-        } else if let Some(pending) = noted {
-            // Wait until this node's NodeUp is applied, so that any settings already in the log are applied too. The wait cannot fail,
-            // because the view holds the sender.
+            noted = Some(Pending::Own(cluster_version));
+        }
+        if let Some(pending) = noted {
+            // Wait until this node's NodeUp is applied, so that any settings already in the log are applied too, and a leader takes
+            // proposals. The wait cannot fail, because the view holds the sender.
             formed.view.origin.subscribe().wait_for(Option::is_some).await.ok();
             first_rules::put_in_force(&formed, gates, pending).await?;
         }

@@ -18,6 +18,7 @@ use bytes::{Bytes, BytesMut};
 use quartet_broker::{Broker, ClusterCommand, Configure, Settings};
 use quartet_codec::command::{decode_cluster_command, encode_cluster_command};
 use quartet_raft_log::RaftLog;
+use quartet_replica_core::Input;
 
 use crate::Error;
 use crate::config::Config;
@@ -107,6 +108,7 @@ pub(crate) async fn put_in_force(formed: &Formed, gates: &Gates, pending: Pendin
         formed.propose_until(&settings, has_settings).await?;
     }
     gates.first_rules.store(false, Ordering::Release);
+    formed.member.tell(Input::GateOpened);
     Ok(formed.log.save_slot(FIRST_RULES_SLOT, &[]).await?)
 }
 
