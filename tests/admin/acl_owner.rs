@@ -56,6 +56,14 @@ fn commands_take_the_acl_over_and_say_so_and_a_watched_file_never_does() -> Resu
         loaded.says(&["from apply plant to access.file"])?;
         becomes("access.file", "f").await?;
         fs::write(&watched, rules("g"))?;
-        becomes("access.file", "g").await
+        becomes("access.file", "g").await?;
+
+        fs::write(&file, format!("owner = \"plant\"\nacl = {:?}\n", rules("g")))?;
+        plant
+            .tries(&format!("apply {}", file.display()))
+            .await?
+            .expect_code(0)?
+            .says(&["from access.file to apply plant"])?;
+        becomes("apply plant", "g").await
     })
 }

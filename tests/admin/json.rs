@@ -137,7 +137,7 @@ cluster add node-3 $(sed -n 's/.*"node-3=\([^"]*\).*/\1/p' $N3/quartet.toml)
 cluster remove node-3 --force
 ! while kill -0 $(cat $N3/pid); do sleep 0.1; done; rm -r $N3/data
 backup restore backup --config $N3/quartet.toml
-! kill -9 $(cat $N1/pid $N1/../node-2/pid) && while $Q status | grep leader; do sleep 0.1; done
+! kill -9 $(cat $N1/pid $N1/../node-2/pid) && until $Q status --json | grep "no leader"; do sleep 0.1; done
 site promote west --accept-loss
 site rejoin --config $N1/quartet.toml
 "#;

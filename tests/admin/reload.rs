@@ -92,7 +92,7 @@ fn reload_adds_changes_and_removes_a_listener_and_its_connections_stay() -> Resu
         reload(&[(added, "deny")], 0).await?.says(&[
             "anonymous",
             &format!("{added} has new rules"),
-            "1 open connection",
+            "(1 now)",
         ])?;
         ensure!(connect(added).await.is_err(), "an anonymous client is admitted");
         client.ping().await?;

@@ -53,6 +53,11 @@ fn request_gets_its_own_response_or_learns_whether_the_device_may_have_it() -> R
         ensure!(publish().await?["receivers"] == 0);
         ensure!(ask(request("door", "1s"), 404).await?["may_have_arrived"] == false);
 
+        let mut keyed = request("door", "1s");
+        keyed["key"] = json!("first");
+        ensure!(ask(keyed.clone(), 404).await?.to_string().contains("use another key"));
+        ensure!(ask(keyed, 504).await?["repeated"] == true);
+
         let connect = Connect::kept(Version::V5, "door");
         let mut door = plant.connect(1, &connect).await?;
         door.subscribe(1, &[("door", 2)]).await?;
@@ -80,7 +85,10 @@ fn request_stays_within_the_acl_and_the_tenant_of_its_user() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         let acl = plant.cluster.directory().join("acl");
-        fs::write(&acl, "default allow\ndeny user shop receive safe/done\n")?;
+        fs::write(
+            &acl,
+            "default allow\ndeny user shop receive safe/done\nallow no-tenant user console:ops all acme/#\n",
+        )?;
         plant.run(&format!("acl load {} --force", acl.display())).await?;
         let mut devices = Vec::new();
         for tenant in ["acme", "other"] {
@@ -111,6 +119,11 @@ fn request_stays_within_the_acl_and_the_tenant_of_its_user() -> Result<()> {
         let (told, ()) = tokio::try_join!(ask("door"), respond(&mut devices[0]))?;
         let answer: Value = told.body.parse()?;
         ensure!(answer["response"]["topic"] == "door/done" && answer["receivers"] == 1, "{told:?}");
+        let (answer, ()) = tokio::try_join!(
+            plant.ask(2, "POST request", request("acme/door", "20s"), 200),
+            respond(&mut devices[0])
+        )?;
+        ensure!(answer["response"]["topic"] == "acme/door/done", "{answer}");
         let denied = ask("safe").await?;
         ensure!(denied.status == 403, "{denied:?}");
         for device in &mut devices {

@@ -68,8 +68,18 @@ fn each_object_is_accepted_as_it_was_read_and_stays_the_same() -> Result<()> {
             ensure!(described().await? == before, "{write} has changed something");
         }
 
+        for is_strict in ["true", "false"] {
+            let mut all = plant.ask(0, "GET settings", Value::Null, 200).await?;
+            let list = all["settings"].as_array_mut().context("a list")?;
+            list.iter_mut().find(|setting| setting["key"] == "strict").context("strict")?["value"] =
+                json!(is_strict);
+            plant.ask(0, "PATCH settings", all, 200).await?;
+            let shown: Value = plant.run("settings show strict --json").await?.parse()?;
+            ensure!(shown["settings"][0]["value"] == is_strict, "{shown}");
+        }
+
         let mut stream = plant.ask(0, "GET streams/plant", Value::Null, 200).await?;
-        stream["keep_seconds"] = json!(200_000);
+        stream["keep_seconds"] = json!(200_000.0);
         ensure!(plant.ask(0, "PATCH streams/plant", stream.clone(), 200).await?["keep_seconds"] == 200_000);
         plant.ask(0, "PATCH streams/endless", stream.clone(), 400).await?;
         stream["kepe"] = json!("1d");

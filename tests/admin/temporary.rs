@@ -118,6 +118,28 @@ fn command_finds_the_cluster_and_decides_the_exit_code() -> Result<()> {
 }
 
 #[test]
+fn cluster_touches_neither_the_data_nor_the_link_targets_of_another() -> Result<()> {
+    story(LIMIT, async {
+        let home = tempfile::tempdir()?;
+        let target = std::net::TcpListener::bind("127.0.0.1:0")?;
+        target.set_nonblocking(true)?;
+        let link = |name: &str, more: &str| format!("[links.{name}]\nfilters = [\"a\"]\n{more}\n");
+        let file = link("out", &format!("to = \"mqtt://{}\"", target.local_addr()?))
+            + &link("copy", "to = \"local://\"\ntopic = \"b\"");
+        fs::write(home.path().join("f.toml"), file)?;
+        let script = "$Q sub -p $QUARTET_PORT -i s -c -q 1 -t b -E && $Q pub -p $QUARTET_PORT -q 1 -t a -m x && $Q status >/dev/null; \
+                      $Q sub -p $QUARTET_PORT -i s -c -q 1 -t b -C 1 && $Q link show out";
+        let line = format!(
+            "QUARTET__NODE__DATA_DIR=real QUARTET_SHARED_KEY=real.key $Q dev --temporary --apply f.toml -- sh -c '{script}'"
+        );
+        let done = Finished::from(shell(&line, home.path())?.output().await?).expect_code(0)?;
+        done.says(&["the link out is paused"])?;
+        ensure!(target.accept().is_err() && !home.path().join("real").exists(), "{done:?}");
+        Ok(())
+    })
+}
+
+#[test]
 fn first_client_meets_the_applied_file() -> Result<()> {
     story(LIMIT, async {
         let file = "acl = \"default deny\\nallow everyone all jobs/#\"\n[queues.jobs]\nfilter = \"jobs/#\"\n";

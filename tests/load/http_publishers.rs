@@ -66,7 +66,7 @@ fn http_connection_survives_rejected_publishes_which_show_in_logs_and_metrics() 
                 "not UTF-8",
             ),
             (shop.clone(), r#"{"topic": "firmware", "payload": ""}"#, " 403 "),
-            (format!("{shop}Idempotency-Key: \"a\"\r\n"), MESSAGE, r#"{"repeated":false}"#),
+            (format!("{shop}Idempotency-Key: \"a\"\r\n"), MESSAGE, r#""repeated":false}"#),
             (format!("{shop}X-Idempotency-Key: a\r\n"), MESSAGE, r#"{"repeated":true}"#),
             (
                 shop.clone(),

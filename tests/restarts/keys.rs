@@ -170,7 +170,11 @@ pub(crate) async fn post(
     let told =
         http::request(cluster.http_address(0), "POST", "/api/v1/publish", &headers, &message.to_string())
             .await?;
-    Ok(if told.status == 200 { told.body.trim().to_owned() } else { told.status.to_string() })
+    if told.status != 200 {
+        return Ok(told.status.to_string());
+    }
+    // Only newer releases also count the receivers.
+    Ok(json!({ "repeated": told.body.parse::<Value>()?["repeated"] }).to_string())
 }
 
 pub(crate) const POSTED: &str = r#"{"repeated":false}"#;

@@ -203,7 +203,7 @@ fn edited_acl_file_undoes_no_later_denial_and_follows_the_plan() -> Result<()> {
         fs::write(&later, [open, denial].concat())?;
         cluster.run(0, &["acl", "load", &later.display().to_string()]).await?.expect_code(0)?;
         fs::write(&file, [open, "# a comment"].concat())?;
-        cluster.logs(0, &["has fallen behind"]).await?;
+        cluster.logs(0, &["changes no rule"]).await?;
         ensure!(publish(cluster.address(0), "secret").await? >= 0x80);
 
         fs::write(&file, [open, "deny everyone all other\n"].concat())?;
@@ -212,9 +212,14 @@ fn edited_acl_file_undoes_no_later_denial_and_follows_the_plan() -> Result<()> {
             let status = cluster.run(0, &["status", "--json"]).await?.json()?["troubles"].to_string();
             anyhow::Ok(status.contains(cause) && status.contains(&forcing))
         };
-        until("the edit is refused", || has_alarm("has fallen behind")).await?;
+        until("the edit is refused", || has_alarm("the owner of the ACL is operators")).await?;
         ensure!(publish(cluster.address(0), "secret").await? >= 0x80);
 
+        fs::copy(&later, &file)?;
+        until("the file owns the ACL again", || async {
+            Ok(cluster.run(0, &["acl", "show", "--json"]).await?.json()?["owner"] == "access.file")
+        })
+        .await?;
         crate::storage::backlog_operator::leave(&cluster, &Connect::kept(Version::V5, "away"), "orders")
             .await?;
         ensure!(publish(cluster.address(0), "orders").await? < 0x80);
@@ -225,6 +230,29 @@ fn edited_acl_file_undoes_no_later_denial_and_follows_the_plan() -> Result<()> {
         cluster.run(0, &["acl", "load", &file.display().to_string(), "--force"]).await?.expect_code(0)?;
         ensure!(publish(cluster.address(0), "orders").await? >= 0x80);
         until("the alarm has ended", || async { Ok(!has_alarm("").await?) }).await
+    })
+}
+
+#[test]
+fn file_of_one_node_undoes_no_denial_of_another() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = Cluster::prepare(&ClusterOptions::default())?;
+        let files = [0, 1].map(|node| cluster.node_directory(node).join("acl"));
+        let open = "allow everyone all #\n";
+        for (node, file) in files.iter().enumerate() {
+            cluster.configure(node, NAMES_IT)?;
+            fs::write(file, open)?;
+        }
+        cluster.restart_all().await?;
+        fs::write(&files[0], [open, "deny everyone all secret\n"].concat())?;
+        until("the edit is in force", || async {
+            Ok(cluster.run(1, &["acl", "show"]).await?.stdout.contains("secret"))
+        })
+        .await?;
+        fs::write(&files[1], [open, "deny everyone all other\n"].concat())?;
+        cluster.logs(1, &["has fallen behind"]).await?;
+        ensure!(publish(cluster.address(1), "secret").await? >= 0x80);
+        Ok(())
     })
 }
 

@@ -74,9 +74,11 @@ fn client_is_rejected_unless_user_listener_and_jwt_claim_agree_on_its_tenant() -
         for client_id in ["acme/door", "acme/plc", "acme/phone", "bolt/phone"] {
             plant.run(&format!("session show {client_id}")).await?;
         }
-        for (tenant, status) in
-            [("acme", r#"200 {"repeated":false}"#), ("bolt", r#"200 {"repeated":false}"#), ("late", "403")]
-        {
+        for (tenant, status) in [
+            ("acme", r#"200 {"receivers":0,"repeated":false}"#),
+            ("bolt", r#"200 {"receivers":0,"repeated":false}"#),
+            ("late", "403"),
+        ] {
             let told = publish(
                 plant,
                 0,

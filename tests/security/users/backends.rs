@@ -52,7 +52,7 @@ fn http_publish_is_deduplicated_by_key_and_checked_against_the_users_acl() -> Re
         reader.subscribe(1, &[("#", 2)]).await?;
         let to = |topic: &str| json!({"topic": topic, "payload": "x", "retain": topic.starts_with("erp")});
         for (node, login, key, topic, answer) in [
-            (1, shop.as_str(), "1", "shop/1", r#"200 {"repeated":false}"#),
+            (1, shop.as_str(), "1", "shop/1", r#"200 {"receivers":1,"repeated":false}"#),
             (2, &shop, "1", "shop/1", r#"200 {"repeated":true}"#),
             (2, &shop, "1", "shop/2", "422"),
             (1, &shop, "2", "erp/1", "403"),

@@ -127,7 +127,7 @@ pub(super) async fn run(dir: &Path) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn is_temporary(dir: &Path) -> bool {
+pub(super) fn is_temporary(dir: &Path) -> bool {
     dir.file_name().and_then(|name| name.to_str()).is_some_and(|name| name.starts_with(PREFIX))
 }
 

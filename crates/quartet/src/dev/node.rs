@@ -10,9 +10,11 @@ use quartet_admin::{Address, Error};
 use quartet_chaos::cluster::{ServerProcess, describe_exit};
 use quartet_configuration::{Config, Overrides};
 use quartet_operators::admin::address;
+use tokio::process::Command;
 use tokio::time::Instant;
 
 use super::directory::ClusterDirectory;
+use super::janitor::is_temporary;
 use super::view::NodeView;
 
 /// Timeout for a node's answer to a status check. The balancer tries unresponsive nodes last.
@@ -112,8 +114,9 @@ impl DevNode {
         if how.holds_clients {
             flags.push("--hold-clients");
         }
+        let program = std::env::current_exe().context("the path of this program")?;
         let command =
-            tokio::process::Command::new(std::env::current_exe().context("the path of this program")?);
+            if is_temporary(self.directory.root()) { isolated(program) } else { Command::new(program) };
         self.child =
             Some(ServerProcess::start(self.number.into(), command, &flags, &self.configuration, &self.log)?);
         self.down_since = None;
@@ -173,4 +176,16 @@ pub(crate) struct FirstStart {
     pub(crate) is_new: bool,
     /// They serve no client until the supervisor releases them.
     pub(crate) holds_clients: bool,
+}
+
+/// A command without the variables that lead to the files or keys of another cluster.
+pub(super) fn isolated(program: impl AsRef<std::ffi::OsStr>) -> Command {
+    let mut command = Command::new(program);
+    let logins = ["QUARTET_SHARED_KEY", "QUARTET_CERTIFICATE", "QUARTET_KEY", "QUARTET_AUTHORITY"];
+    for (name, _) in std::env::vars_os() {
+        if name.to_str().is_some_and(|name| name.starts_with("QUARTET__") || logins.contains(&name)) {
+            command.env_remove(name);
+        }
+    }
+    command
 }

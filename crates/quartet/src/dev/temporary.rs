@@ -10,14 +10,14 @@ use std::time::Duration;
 
 use anyhow::Context;
 use nix::sys::signal::Signal;
+use quartet_admin::resources::{Kind, Resource};
 use quartet_chaos::cluster::send_signal;
 use tokio::net::TcpSocket;
-use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::directory::ClusterDirectory;
 use super::janitor::Janitor;
-use super::node::{DevNode, FirstStart};
+use super::node::{DevNode, FirstStart, isolated};
 use super::plan::{self, ClusterPlan, NodePorts};
 use super::summary::{Entrances, SECRETS, Summary};
 use super::supervisor::{End, Supervisor};
@@ -25,6 +25,7 @@ use super::{Arguments, start_balancer};
 use crate::cluster_file::ClusterFile;
 use crate::commands::apply::follow;
 use crate::commands::output::Output;
+use crate::commands::table::escaped;
 use crate::commands::target::Target;
 
 /// How long COMMAND may take to end after a signal. The cluster stays up meanwhile, for its teardown.
@@ -83,7 +84,11 @@ pub(super) async fn run(arguments: &Arguments, file: Option<ClusterFile>) -> any
         Ok(code) => Ok(code),
         // A command that has not run must not pass for one that has succeeded.
         Err(End::Signal(signal)) if !arguments.command.is_empty() => Ok(code_of_signal(signal as i32)),
-        Err(End::Signal(_) | End::CallerGone) => Ok(ExitCode::SUCCESS),
+        Err(End::Signal(_)) => Ok(ExitCode::SUCCESS),
+        Err(End::CallerGone) => {
+            Output::JSON.say("the temporary cluster has ended with the process that started it").ok();
+            Ok(ExitCode::SUCCESS)
+        }
         Err(End::Failed(error)) => Err(error),
     }
 }
@@ -96,7 +101,8 @@ async fn serve(
     command: &[OsString],
 ) -> Result<ExitCode, End> {
     let dir = directory.root();
-    if let Some(file) = file {
+    if let Some(mut file) = file {
+        pause_outside_links(&mut file).map_err(anyhow::Error::from)?;
         let target = Target::local(dir.to_owned(), Output::JSON);
         supervisor.watch_until(follow::apply_first(file, dir.join(SECRETS), target)).await??;
     }
@@ -106,15 +112,14 @@ async fn serve(
         Output::JSON.print_line(&summary, |_| String::new()).map_err(anyhow::Error::from)?;
         return supervisor.watch_until(std::future::pending()).await;
     };
-    let mut child =
-        match Command::new(program).args(words).envs(summary.variables()).kill_on_drop(true).spawn() {
-            Ok(child) => child,
-            Err(error) => {
-                writeln!(anstream::stderr(), "error: {} cannot be started: {error}", program.display()).ok();
-                // As in a shell.
-                return Ok(if error.kind() == ErrorKind::NotFound { 127 } else { 126 }.into());
-            }
-        };
+    let mut child = match isolated(program).args(words).envs(summary.variables()).kill_on_drop(true).spawn() {
+        Ok(child) => child,
+        Err(error) => {
+            writeln!(anstream::stderr(), "error: {} cannot be started: {error}", program.display()).ok();
+            // As in a shell.
+            return Ok(if error.kind() == ErrorKind::NotFound { 127 } else { 126 }.into());
+        }
+    };
     supervisor.note_command(child.id());
     let status = match supervisor.watch_until(child.wait()).await {
         Ok(status) => status,
@@ -134,6 +139,21 @@ async fn serve(
     };
     supervisor.note_command(None);
     Ok(exit_code(status.context("the command is lost")?))
+}
+
+/// The file may be that of a real cluster. Its bridge would take over that cluster's session, and its other links would write test data.
+fn pause_outside_links(file: &mut ClusterFile) -> std::io::Result<()> {
+    for entry in file.entries.iter_mut().filter(|entry| entry.kind == Kind::Link) {
+        let Resource { name, value } = &mut entry.resource;
+        if !value["to"].as_str().is_some_and(|url| url.starts_with("local:")) && value.is_object() {
+            value["paused"] = true.into();
+            Output::JSON.say(&format!(
+                "the link {0} is paused, since it leads out of this cluster; quartet link resume {0} starts it",
+                escaped(name)
+            ))?;
+        }
+    }
+    Ok(())
 }
 
 fn exit_code(status: ExitStatus) -> ExitCode {

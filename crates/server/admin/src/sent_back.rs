@@ -46,6 +46,10 @@ impl Body {
             None => return,
             Some(Value::Null) => none.to_owned(),
             Some(Value::String(text)) => text,
+            // Many languages write a calculated number as 3600.0.
+            Some(number) if let Some(fraction) = number.as_f64().filter(|_| number.is_f64()) => {
+                format!("{fraction}{unit}")
+            }
             Some(number) => format!("{number}{unit}"),
         };
         self.fields.entry(to).or_insert(text.into());
@@ -155,8 +159,11 @@ impl Returned for Tenant {
                 *value = if quota.is_null() { "unlimited".into() } else { quota };
             }
         }
-        body.fill_null("publishes_per_second", "unlimited");
-        body.fill_null("qos0_bytes", "unlimited");
+        let quotas = "connections sessions subscriptions stored_bytes retained_messages retained_bytes publishes_per_second qos0_bytes";
+        for quota in quotas.split(' ') {
+            body.fill_null(quota, "unlimited");
+        }
+        body.fill_null("note", "");
         let is_disabled = match body.fields.get("state") {
             None => return Ok(()),
             Some(state) if state == "enabled" => false,
@@ -171,6 +178,7 @@ impl Returned for Tenant {
 impl Returned for User {
     fn translate(body: &mut Body) -> Result<(), String> {
         body.fill_null("until", "never");
+        body.fill_null("note", "");
         Ok(())
     }
 }

@@ -13,7 +13,7 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use quartet_edge::listener::{ListenError, Listener, OpenListener};
 use quartet_edge::tls::{Certificates, ClientCertificate, TlsFileError, TlsIdentity};
-use quartet_host::net::Port;
+use quartet_host::net::{Port, PortHandle};
 use tokio::task::JoinHandle;
 
 use crate::accept::accept;
@@ -49,8 +49,7 @@ struct State {
 struct Socket {
     address: SocketAddr,
     rules: Arc<ArcSwap<OpenListener>>,
-    /// A second handle of the socket, for binding another address with the same port.
-    handle: Option<std::net::TcpListener>,
+    handle: Option<PortHandle>,
     /// The socket, until its task takes it.
     acceptor: Option<TcpAcceptor>,
     task: Option<JoinHandle<()>>,
@@ -120,10 +119,7 @@ impl Listeners {
         } else {
             Port::bind_in_place_of(address, &leaving)?
         };
-        let handle = match &port {
-            Port::Real(socket) => Some(socket.try_clone()?),
-            Port::Simulated(_) => None,
-        };
+        let handle = port.handle()?;
         let _clients = self.runtime.enter();
         let acceptor = Some(TcpAcceptor::new(port)?);
         Ok(Socket { address, rules: Arc::new(ArcSwap::new(Arc::clone(rules))), handle, acceptor, task: None })

@@ -228,6 +228,14 @@ impl AccessFile {
         )))
     }
 
+    /// Whether the file was edited so that it has the ACL which operators have loaded.
+    fn takes_acl_back(&self, text: &str, seen: Option<u64>, access: &AccessState) -> bool {
+        let is_edited = seen.is_some_and(|seen| ![NO_FILE, text_digest(text)].contains(&seen));
+        is_edited
+            && access.list.text() == text
+            && self.replica.read(|broker| AclOwner::of(broker, None)) == Some(AclOwner::Operators)
+    }
+
     /// Loads the file's ACL for the cluster if it is a new edit, and records the file's digest on this node's disk.
     async fn load(&self, written: &AccessText) -> Result<(), NotLoaded> {
         let shown = self.path.display();
@@ -263,6 +271,10 @@ impl AccessFile {
                     index.0
                 );
             }
+        } else if self.takes_acl_back(text, seen, &access) {
+            // The same text again, so that every node names the file as the owner.
+            let load = AccessLoad { text: text.into(), replaces: access.loaded_at, from_file: true };
+            self.replica.load_access(load).await.map_err(NotLoaded::Failed)?;
         }
         self.state.text.store(Some(Arc::new(text.to_owned())));
         if seen != Some(digest)

@@ -182,7 +182,8 @@ def the_cluster_grows(traffic):
     """Types what `quartet init` prints, while the CA is half replaced. Meanwhile no node has an alarm that it had not before."""
 
     def alarms():
-        return {(alarm["kind"], alarm["severity"]) for alarm in json.loads(tries(f"quartet status --json {OPERATOR}").stdout)["alarms"]}
+        shown = json.loads(run(f"quartet status --json {OPERATOR} 2>/dev/null || true"))
+        return {alarm["kind"] for alarm in shown.get("troubles", []) + shown.get("notices", [])}
 
     before, seen, ending = alarms(), set(), threading.Event()
     reconnects = [publisher.reconnects for publisher in traffic.publishers]
@@ -202,9 +203,8 @@ def the_cluster_grows(traffic):
             ending.set()
         watching.result()
     NODES.extend([4, 5])
-    # A new node is not serving while it copies the state.
-    assert {kind for kind, _ in seen - before} <= {"not-serving"} and alarms() <= before, (before, seen, status())
-    assert "tolerates the loss of 2 nodes" in status() and "access.file differs" in status(), status()
+    assert seen | alarms() <= before, (before, seen, status())
+    assert "tolerates the loss of 2 nodes" in status(), status()
     assert reconnects == [publisher.reconnects for publisher in traffic.publishers]
 
 

@@ -48,6 +48,10 @@ pub enum Port {
     Simulated(Box<dyn Listener>),
 }
 
+/// A second handle of a port's socket, for [`Port::bind_in_place_of`]. The port stays bound until both are dropped.
+#[derive(Debug)]
+pub struct PortHandle(std::net::TcpListener);
+
 impl Port {
     /// Fails if the address is in use, or is not an address of this machine.
     pub fn bind(address: SocketAddr) -> io::Result<Self> {
@@ -59,11 +63,20 @@ impl Port {
 
     /// Binds an address whose port this process has open already, as when `0.0.0.0:1883` replaces `127.0.0.1:1883`. The sockets in `own`
     /// share the port only during this call, so a socket of another process still makes it fail.
-    pub fn bind_in_place_of(address: SocketAddr, own: &[&std::net::TcpListener]) -> io::Result<Self> {
-        let share = |shares| own.iter().try_for_each(|socket| SockRef::from(*socket).set_reuse_port(shares));
+    pub fn bind_in_place_of(address: SocketAddr, own: &[&PortHandle]) -> io::Result<Self> {
+        let share =
+            |shares| own.iter().try_for_each(|socket| SockRef::from(&socket.0).set_reuse_port(shares));
         let bound = share(true).and_then(|()| bind_beside(address, true));
         share(false)?;
         bound.map(Self::Real)
+    }
+
+    /// `None` in a simulation.
+    pub fn handle(&self) -> io::Result<Option<PortHandle>> {
+        match self {
+            Self::Real(socket) => Ok(Some(PortHandle(socket.try_clone()?))),
+            Self::Simulated(_) => Ok(None),
+        }
     }
 
     /// Gives the port to the current runtime.

@@ -189,6 +189,9 @@ pub struct RequestOutcome {
     /// false: no receiver has been sent the request, and none will be
     #[serde(default)]
     pub may_have_arrived: bool,
+    /// true: an earlier request had this key, so this one has published nothing
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub repeated: bool,
     /// As in the answer to `POST /publish`
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub receivers: Option<u32>,

@@ -43,7 +43,7 @@ impl Prepare<ChangeSettings> for Service {
             return Err(Status::aborted("this node does not lead"));
         }
         let before = read(replica).await;
-        let wanted = settings::changed(&before, &request.assignments).map_err(refused)?;
+        let wanted = settings::changed(&before, &edited(request.assignments, &before)).map_err(refused)?;
         settings::check_known(&wanted, replica.inspect(Broker::cluster_version).await).map_err(refused)?;
         let settings = listed(&wanted, &before);
         let lines = settings.iter().filter(|setting| setting.changed).map(|setting| {
@@ -61,6 +61,23 @@ impl Prepare<ChangeSettings> for Service {
             },
         ))
     }
+}
+
+/// If the assignments name all settings, they are a list that was read and sent back. Then only its edits count, or the values that
+/// `strict` stands for would undo a change of `strict`.
+fn edited(mut assignments: Vec<String>, now: &Settings) -> Vec<String> {
+    let all = listed(now, now);
+    let is_named = |setting: &Setting| {
+        assignments.iter().any(|one| one.split_once('=').is_some_and(|(key, _)| key == setting.key))
+    };
+    if all.iter().all(is_named) {
+        let as_read = |setting: &Setting| {
+            format!("{}={}", setting.key, setting.value.as_deref().unwrap_or("never").trim_matches('"'))
+        };
+        let unchanged = Vec::from_iter(all.iter().map(as_read));
+        assignments.retain(|one| !unchanged.contains(one));
+    }
+    assignments
 }
 
 /// Lists each setting with its value in `now` and its default, and with its value in `before` if that differs.

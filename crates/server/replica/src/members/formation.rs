@@ -468,9 +468,9 @@ impl Formation {
     fn say_lost(&self, cluster_id: u128) {
         let name = &self.config.name;
         self.say(&format!(
-            "cluster {cluster_id:032x} exists and this node's disk is empty, so no new cluster is formed; mount this node's disk, \
-             or give it a new node id by: quartet cluster replace {name} (after a recovery: quartet cluster add \
-             {name} ADDRESS)"
+            "cluster {cluster_id:032x} exists and this node's disk is empty, so no new cluster is formed; a new node, or one after a \
+             recovery, waits for: quartet cluster add {name} ADDRESS; otherwise mount this node's disk, or give it a new node id by: \
+             quartet cluster replace {name}"
         ));
     }
 

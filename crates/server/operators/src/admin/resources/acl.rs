@@ -46,14 +46,14 @@ impl ResourceKind for Acl {
         before: Option<&AccessList>,
     ) -> Result<Resolved<AccessList>, Status> {
         let new = self.read(outlook.replica(), "", &section.value)?;
-        if before.is_some_and(|old| old.is_loaded() == new.is_loaded() && lines(old).eq(lines(&new))) {
-            return Ok(Resolved::harmless(before.cloned()));
-        }
-        outlook.warnings.extend(pitfalls::of(outlook.replica(), &new));
         // Another file's owner is warned of like that of any resource (`owners.rs`).
         if let Some(old @ (AclOwner::File | AclOwner::Operators)) = owner_of_acl(&outlook.node) {
             outlook.warnings.extend(old.handover_to(&AclOwner::Apply(outlook.owner.clone())));
         }
+        if before.is_some_and(|old| old.is_loaded() == new.is_loaded() && lines(old).eq(lines(&new))) {
+            return Ok(Resolved::harmless(before.cloned()));
+        }
+        outlook.warnings.extend(pitfalls::of(outlook.replica(), &new));
         let risk = (!new.is_loaded()).then(|| "without an ACL, every client may do everything".to_owned());
         Ok(Resolved { after: Some(new), risk })
     }
@@ -70,6 +70,13 @@ impl ResourceKind for Acl {
         let note = Change::Note(acl_owner::note_key(), Some(acl_owner::note(list, &earlier.owner)));
         Ok(vec![Change::Acl(list.clone()), note])
     }
+}
+
+/// The note with which a file takes over the ACL in force, if no file owns that yet.
+pub(super) fn takeover_note(outlook: &Outlook) -> Option<(AnnotationKey, Option<Box<str>>)> {
+    let (AclOwner::File | AclOwner::Operators) = owner_of_acl(&outlook.node)? else { return None };
+    let note = outlook.replica().read(|broker| acl_owner::note(&broker.access().list, &outlook.owner));
+    Some((acl_owner::note_key(), Some(note)))
 }
 
 /// The ACL's non-empty lines, trimmed, so that an editor's whitespace changes do not count as a difference.

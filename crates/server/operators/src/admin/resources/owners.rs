@@ -8,7 +8,7 @@ use quartet_broker::{AnnotationKey, AnnotationKind};
 use quartet_replica::Replica;
 use tonic::Status;
 
-use super::{Outlook, SpelledKind};
+use super::{Outlook, SpelledKind, acl};
 use crate::admin::registry::Annotations;
 use crate::admin::service::refused;
 
@@ -20,7 +20,7 @@ const MOST_OWNERS: usize = 32;
 pub(super) fn difference(
     rules: &dyn SpelledKind,
     outlook: &mut Outlook,
-    CompareResources { owner, adopts, .. }: &CompareResources,
+    CompareResources { kind, owner, adopts, .. }: &CompareResources,
     resource: &Resource,
 ) -> Result<Difference, Status> {
     let before = outlook.replica().read(|broker| rules.current_value(broker, &resource.name));
@@ -42,7 +42,8 @@ pub(super) fn difference(
             "the files of {MOST_OWNERS} other owners name it; keep it in one of them"
         )));
     }
-    let joins = !is_owner && (adopts || !others.is_empty());
+    let takes_acl = *kind == Kind::Acl && acl::takeover_note(outlook).is_some();
+    let joins = takes_acl || !is_owner && (adopts || !others.is_empty());
     others.push(owner.clone());
     let (before, after, loss) = rules.compare(outlook, resource)?;
     Ok(Difference { before, after, loss, owners: joins.then_some(others) })
@@ -83,6 +84,9 @@ pub(super) fn declare(
     }
     if new != old {
         notes.push((key, if new.is_empty() { None } else { Some(new.join(" ").into()) }));
+    }
+    if *kind == Kind::Acl && before == after {
+        notes.extend(acl::takeover_note(outlook));
     }
     if *kind == Kind::User
         && after.is_null()

@@ -101,7 +101,7 @@ pub(super) fn split_body(body: &str) -> Result<(String, Wait), Status> {
         |name: &str| fields.remove(name).and_then(|json| json.get().parse().ok()).unwrap_or(Value::Null);
     let response_topic = take("response_topic").as_str().and_then(|text| Topic::try_from(text).ok());
     let response_topic = response_topic.filter(|topic| !topic.is_reserved()).ok_or_else(|| {
-        invalid("response_topic: write the topic on which the device responds, without wildcards".to_owned())
+        invalid("response_topic: write the topic on which the device responds; it has no wildcard, and is not reserved like $SYS".to_owned())
     })?;
     let seconds = match take("timeout") {
         Value::Null => Some(USUAL_SECONDS),
@@ -131,8 +131,31 @@ fn correlation_of(message: &Message) -> Option<Bytes> {
     })
 }
 
-/// Gives a message its response topic, its expiry and, unless it has some, the correlation data `usual`. Returns its correlation data.
-fn make_request(message: &mut Message, wait: &Wait, usual: u128) -> Result<Bytes, Status> {
+/// The response topic as the device names it. A caller without a tenant writes both topics with the prefix of the device's tenant.
+fn response_topic_of_device(
+    broker: &Broker,
+    caller: &Caller<'_>,
+    topic: &Topic,
+    wait: &Wait,
+) -> Result<Topic, Status> {
+    let first_level = topic.as_str().split_once('/').map(|(first, _)| first);
+    let tenant = first_level
+        .filter(|name| caller.sender.tenant.is_none() && broker.registry().tenants().named(name).is_some());
+    let Some(tenant) = tenant else { return Ok(wait.response_topic.clone()) };
+    let seen = wait
+        .response_topic
+        .as_str()
+        .strip_prefix(&format!("{tenant}/"))
+        .and_then(|rest| Topic::try_from(rest).ok());
+    seen.ok_or_else(|| {
+        Status::invalid_argument(format!(
+            "response_topic: a device of the tenant {tenant} can respond only below {tenant}/"
+        ))
+    })
+}
+
+/// Gives a message the response topic `seen`, its expiry and, unless it has some, the correlation data `usual`. Returns its correlation data.
+fn make_request(message: &mut Message, wait: &Wait, seen: Topic, usual: u128) -> Result<Bytes, Status> {
     let refuse = |why: &str| Err(Status::invalid_argument(why));
     if message.retain || Delay::of(&message.topic).is_some() {
         return refuse(
@@ -145,7 +168,7 @@ fn make_request(message: &mut Message, wait: &Wait, usual: u128) -> Result<Bytes
     if message.properties.iter().any(|property| matches!(property, PublishProperty::ResponseTopic(_))) {
         return refuse("properties.response_topic: write response_topic only beside topic");
     }
-    let mut properties = vec![PublishProperty::ResponseTopic(wait.response_topic.clone())];
+    let mut properties = vec![PublishProperty::ResponseTopic(seen)];
     let own = correlation_of(message);
     // Text, because devices often copy it into JSON or into a log.
     let correlation = own.clone().unwrap_or_else(|| format!("{usual:032x}").into());
@@ -159,11 +182,26 @@ fn make_request(message: &mut Message, wait: &Wait, usual: u128) -> Result<Bytes
     Ok(correlation)
 }
 
-fn failure(status: StatusCode, error: String, may_have_arrived: bool, receivers: Option<u32>) -> Answer {
+/// `published` is `None` if it is not known whether the request is published.
+fn failure(status: StatusCode, mut error: String, may_have_arrived: bool, published: Option<Sent>) -> Answer {
+    let Sent { receivers, repeated, has_key } = published.unwrap_or_default();
+    if repeated {
+        error += ". An earlier request had this key, so this one has sent nothing; to send it anew, use another key";
+    } else if has_key && !may_have_arrived {
+        error += ". Its key is used up; to send it anew, use another key";
+    }
     Answer::json(
         status,
-        &json!(RequestOutcome { response: None, error: Some(error), may_have_arrived, receivers }),
+        &json!(RequestOutcome { response: None, error: Some(error), may_have_arrived, repeated, receivers }),
     )
+}
+
+/// What the cluster has made of a request.
+#[derive(Clone, Copy, Default)]
+struct Sent {
+    receivers: Option<u32>,
+    repeated: bool,
+    has_key: bool,
 }
 
 /// Why nothing was published.
@@ -172,9 +210,9 @@ fn refusal_of(ended: &Ended) -> Refused {
         return HttpRefusal::Unavailable("the response topic cannot be read; try again").into();
     };
     let why = match (ended, reason) {
-        (Ended::Subscription(_), ReasonCode::NotAuthorized) => {
-            HttpRefusal::Forbidden("this user may not receive the response topic; see quartet acl test")
-        }
+        (Ended::Subscription(_), ReasonCode::NotAuthorized) => HttpRefusal::Forbidden(
+            "the ACL does not let this user receive the response topic; a token counts as the user console:NAME",
+        ),
         (_, ReasonCode::NotAuthorized | ReasonCode::Banned | ReasonCode::ClientIdentifierNotValid) => {
             HttpRefusal::Forbidden(
                 "this user or its tenant is disabled or banned, or may use only its own client ids",
@@ -202,7 +240,8 @@ impl Api {
         // A repetition has the same correlation data, and so finds a response that is still to come.
         let usual =
             key.as_deref().map_or_else(rand::random, |key| u128::from_be_bytes(publisher.hash_key(key)));
-        let correlation = make_request(&mut message, &wait, usual)?;
+        let seen = replica.read(|broker| response_topic_of_device(broker, &caller, &message.topic, &wait))?;
+        let correlation = make_request(&mut message, &wait, seen, usual)?;
         let holder = sender
             .tenant
             .as_ref()
@@ -231,18 +270,20 @@ impl Api {
         let published = verdict?;
         sender.note_published((!published.repeated).into());
         drop((message, body_room));
-        let receivers = published.receivers;
+        let (receivers, repeated) = (published.receivers, published.repeated);
+        let sent = Some(Sent { receivers, repeated, has_key: key.is_some() });
         if receivers == Some(0) {
             let error =
                 "nobody subscribes to the topic, so the request was not sent; see quartet why".to_owned();
-            return Ok(failure(StatusCode::NOT_FOUND, error, false, receivers));
+            return Ok(failure(StatusCode::NOT_FOUND, error, false, sent));
         }
 
         let expired_at = replica.read(Broker::time).plus_seconds(wait.seconds);
         let others = match wait_for_response(&mut responses, &wait, &correlation).await {
             Waited::Response(response) => {
                 let response = Some(json!(MessageJson::from(&*response)));
-                let outcome = RequestOutcome { response, error: None, may_have_arrived: true, receivers };
+                let outcome =
+                    RequestOutcome { response, error: None, may_have_arrived: true, repeated, receivers };
                 return Ok(Answer::json(StatusCode::OK, &json!(outcome)));
             }
             Waited::Ended(Ended::TooLarge) => {
@@ -250,14 +291,14 @@ impl Api {
                     "a message on the response topic has more than {}; receive it over MQTT",
                     words::size(LARGEST as u64)
                 );
-                return Ok(failure(StatusCode::BAD_GATEWAY, error, true, receivers));
+                return Ok(failure(StatusCode::BAD_GATEWAY, error, true, sent));
             }
             Waited::Ended(Ended::Session(reason) | Ended::Subscription(reason)) => {
                 let error = format!(
                     "the wait for the response has ended ({}); the device may have the request, or still get it",
                     reason_name(reason)
                 );
-                return Ok(failure(StatusCode::SERVICE_UNAVAILABLE, error, true, receivers));
+                return Ok(failure(StatusCode::SERVICE_UNAVAILABLE, error, true, sent));
             }
             Waited::TimedOut { uncorrelated } => uncorrelated,
         };
@@ -269,9 +310,7 @@ impl Api {
         });
         let fate = match (has_expired, was_offline) {
             (true, true) => "the device was offline, and will never get the request",
-            (true, false) => {
-                "the device may have the request, but it is not sent for the first time any more"
-            }
+            (true, false) => "the device may have the request, or still get it if it was on its way",
             (false, _) => "the cluster has no majority, and the device may have the request, or still get it",
         };
         let mut error = format!("no response within {} s; {fate}", wait.seconds);
@@ -281,7 +320,7 @@ impl Api {
                 ". The response topic had {messages} without correlation data; for MQTT 3.1.1, add \"uncorrelated\": true"
             );
         }
-        Ok(failure(StatusCode::GATEWAY_TIMEOUT, error, !(has_expired && was_offline), receivers))
+        Ok(failure(StatusCode::GATEWAY_TIMEOUT, error, !(has_expired && was_offline), sent))
     }
 
     async fn subscribe(&self, caller: &Caller<'_>, wait: &Wait) -> Result<Responses, Refused> {
