@@ -272,7 +272,9 @@ fn flaky_url_gets_all_messages_in_order_and_failing_url_dead_letters_only_its_ow
         }
         let link = stage.fails("hook", "the messages wait in their order, for up to 15m").await?;
         ensure!(link["set_aside"] == 0, "{link}");
-        ensure!(stage.fails("hook", "says \"later\"").await?["position"] == 30);
+        stage.fails("hook", "says \"later\"").await?;
+        // The position is in the log a moment after the runner has met the next message.
+        stage.link_where("hook", |link| link["position"] == 30).await?;
         stage.run(&format!("link add hook --replace {flags} --patience 1s")).await?;
         stage.link_where("hook", |link| link["position"] == 50 && link["set_aside"] == 10).await?;
         let taken = fs::read_to_string(stage.file("taken"))?;

@@ -212,9 +212,9 @@ fn http_payload_keeps_its_line_ends() -> Result<()> {
         let mut reader = plant.connect(0, &Connect::clean(Version::V5, "reader")).await?;
         reader.subscribe(1, &[("orders/#", 2)]).await?;
         for (key, payload, answer) in [
-            ("a", "[1,\n2]", POSTED),
+            ("a", "[1,\n2]", r#"{"receivers":1,"repeated":false}"#),
             ("a", "[1,\r\n2]", "HTTP/1.1 422"),
-            ("b", "[1,\r\n4]", POSTED),
+            ("b", "[1,\r\n4]", r#"{"receivers":1,"repeated":false}"#),
             ("b", "[1,\r\n4]", POSTED_BEFORE),
         ] {
             let body = format!(r#"{{"topic": "orders/1", "key": "{key}", "payload": {payload}}}"#);

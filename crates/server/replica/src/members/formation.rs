@@ -303,7 +303,7 @@ impl Formation {
             return None;
         }
         let mut answers = self.make_ready().await?;
-        tokio::time::timeout(LONGEST_PAUSE, self.wait_until_seeds_run_raft()).await.ok();
+        self.wait_until_seeds_run_raft().await;
         let cluster_version = self.first_cluster_version(&answers);
         answers.insert(0, self.hello(&self.config.name));
         let mut members = BTreeMap::new();
@@ -323,7 +323,11 @@ impl Formation {
 
     /// A seed that is still opening its disk would miss the first election, and the next one begins only after a time-out.
     async fn wait_until_seeds_run_raft(&self) {
-        while self.ask_all().await.0.iter().any(|answer| answer.greeting.is_none()) {
+        // No round is cancelled, because a seed logs a call that breaks off as one without the shared key.
+        let until = tokio::time::Instant::now() + LONGEST_PAUSE;
+        while tokio::time::Instant::now() < until
+            && self.ask_all().await.0.iter().any(|answer| answer.greeting.is_none())
+        {
             tokio::time::sleep(FIRST_PAUSE).await;
         }
     }
