@@ -34,6 +34,8 @@ fn data_before_a_retained_message_survives_a_short_cut() {
         let (mut reader, mut device) =
             (client(cluster, b, "reader", "+").await?, client(cluster, a, "device", "none").await?);
         for line in [Line::GOOD, Line::CUT] {
+            // If the cut swallowed a delayed ACK of the round before, a later one would restart TCP's timer, and so put off the resend.
+            sleep(SECOND / 10).await;
             set_line(cluster, a, b, line);
             send_data_and_state(&mut device, "data").await?;
             if line == Line::CUT {
