@@ -9,18 +9,18 @@ mod test;
 
 use std::process::ExitCode;
 
-use anyhow::{Context, anyhow};
+use anyhow::Context;
 use clap::{Args, Subcommand};
 use quartet_admin::links::{
     AskRebirth, ChangeLink, ChangedLink, DismissLosses, Link, LinkAction, Links, LinksHere, RenameLink,
     SkipMessages,
 };
 use quartet_admin::members::{self, Member};
-use quartet_admin::{Error, Operation, everywhere};
+use quartet_admin::{Operation, everywhere};
 use serde::Serialize;
 
 use super::plan::PlanFlags;
-use crate::commands::target::Target;
+use crate::commands::target::{Target, ask_member};
 
 /// Forward messages to PostgreSQL, Kafka, an HTTP server, another broker or other topics.
 #[derive(Debug, Subcommand)]
@@ -192,7 +192,7 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
             link.print(&changed.link, format!("the losses of the link {} are dismissed", link.name))
         }
         Command::Rebirth { edge_node, target } => {
-            let asked = ask(&target.newest().await?, AskRebirth { edge_node }).await?;
+            let asked = ask_member(&target.newest().await?, AskRebirth { edge_node }).await?;
             Ok(target
                 .output
                 .print_line(&asked, |asked| format!("the request is published on {}", asked.topic))?)
@@ -219,13 +219,6 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Remove { link, plan } => link.act(LinkAction::Remove, plan, "is removed").await,
     }?;
     Ok(ExitCode::SUCCESS)
-}
-
-async fn ask<O: Operation>(member: &Member, request: O) -> anyhow::Result<O::Answer> {
-    member.address.ask(request).await.map_err(|error| match error {
-        Error::Declined(why) => anyhow!(why),
-        _ => member.describe(error),
-    })
 }
 
 /// Fetches all links, each with the live status from the node that runs it.
@@ -257,7 +250,7 @@ impl NamedLink {
     }
 
     async fn ask<O: Operation>(&self, request: O) -> anyhow::Result<O::Answer> {
-        ask(&self.target.newest().await?, request).await
+        ask_member(&self.target.newest().await?, request).await
     }
 
     async fn act(&self, action: LinkAction, plan: PlanFlags, result: &str) -> anyhow::Result<()> {

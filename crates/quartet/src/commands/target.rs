@@ -315,3 +315,11 @@ fn configurations(dir: &Path) -> anyhow::Result<Vec<PathBuf>> {
     }
     Ok(files)
 }
+
+/// Asks one member. A refusal is the cluster's and not that member's, so it comes without the member's name.
+pub(super) async fn ask_member<O: Operation>(member: &Member, request: O) -> anyhow::Result<O::Answer> {
+    member.address.ask(request).await.map_err(|error| match error {
+        Error::Declined(why) => anyhow!(why),
+        _ => member.describe(error),
+    })
+}

@@ -1,15 +1,14 @@
 //! `quartet backlog limit`, `limits` and `reset`: set, list and remove the queue limits of single users, sessions, links and work queues.
 
-use anyhow::anyhow;
 use clap::Args;
 use quartet_admin::backlog::{
     ChangeQueueRule, Holder, ListQueueRules, QueueRule, RemoveQueueRule, RuleValues,
 };
-use quartet_admin::{Error, Operation, name_of};
+use quartet_admin::name_of;
 
 use crate::commands::plan::PlanFlags;
 use crate::commands::table::{Align, Cell, Table};
-use crate::commands::target::Target;
+use crate::commands::target::{Target, ask_member};
 
 /// Set limits for the queues of one user, or for the queue of one session, link or work queue
 ///
@@ -115,13 +114,15 @@ pub(super) async fn change(Change { whose, values, plan, target }: Change) -> an
     let (holder, name) = whose.named();
     let Values { messages, bytes, age, when_full } = values;
     let body = RuleValues { messages, bytes, age, when_full, rate: None };
-    let rule =
-        plan.show(ask(&target, plan.of(ChangeQueueRule { holder, name, body })).await?, target.output)?;
+    let rule = plan.show(
+        ask_member(&target.newest().await?, plan.of(ChangeQueueRule { holder, name, body })).await?,
+        target.output,
+    )?;
     Ok(target.output.print(&rule, |rule| table(std::slice::from_ref(rule)))?)
 }
 
 pub(super) async fn list(List { target }: List) -> anyhow::Result<()> {
-    let rules = ask(&target, ListQueueRules {}).await?;
+    let rules = ask_member(&target.newest().await?, ListQueueRules {}).await?;
     let none = "no user, session or link has limits of its own; quartet settings shows those of the cluster";
     Ok(target.output.print(&rules, |rules| {
         if rules.limits.is_empty() { none.to_owned() } else { table(&rules.limits) }
@@ -130,7 +131,10 @@ pub(super) async fn list(List { target }: List) -> anyhow::Result<()> {
 
 pub(super) async fn remove(Remove { whose, plan, target }: Remove) -> anyhow::Result<()> {
     let (holder, name) = whose.named();
-    let rule = plan.show(ask(&target, plan.of(RemoveQueueRule { holder, name })).await?, target.output)?;
+    let rule = plan.show(
+        ask_member(&target.newest().await?, plan.of(RemoveQueueRule { holder, name })).await?,
+        target.output,
+    )?;
     Ok(target
         .output
         .print(&rule, |rule| format!("the limits of the {} {:?} are removed", name_of(holder), rule.name))?)
@@ -147,14 +151,6 @@ impl Whose {
             (None, None) => (Holder::Session, self.session.unwrap_or_default()),
         }
     }
-}
-
-async fn ask<O: Operation>(target: &Target, request: O) -> anyhow::Result<O::Answer> {
-    let member = target.newest().await?;
-    member.address.ask(request).await.map_err(|error| match error {
-        Error::Declined(why) => anyhow!(why),
-        _ => member.describe(error),
-    })
 }
 
 fn table(rules: &[QueueRule]) -> String {

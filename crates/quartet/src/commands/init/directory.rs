@@ -30,7 +30,7 @@ pub(super) const AUTHORITY_DAYS: u32 = 30 * 365;
 pub(super) const NODE_DAYS: u32 = 820;
 
 pub(super) const READABLE: u32 = 0o644;
-pub(super) const OPEN: u32 = 0o755;
+const OPEN: u32 = 0o755;
 const CLOSED: u32 = 0o700;
 
 pub(super) fn write(plan: &InitPlan, into: &Path, package: Option<&Path>) -> anyhow::Result<()> {

@@ -10,6 +10,7 @@ use super::NamedLink;
 use crate::commands::plan::{PlanFlags, print_warnings};
 use crate::commands::progress::{Progress, interruptible};
 use crate::commands::table::escaped;
+use crate::commands::target::ask_member;
 
 /// The number of dead letters requested per page: the most that a node returns.
 const PAGE: u64 = 1000;
@@ -65,7 +66,7 @@ pub(super) async fn run(Arguments { limit, all, whole, clear, plan, link }: Argu
     while let Some(from) = next.filter(|_| listed < most) {
         let limit = PAGE.min(most - listed);
         let page =
-            super::ask(&member, ListRefused { name: name.clone(), from, limit: limit as u32, whole }).await?;
+            ask_member(&member, ListRefused { name: name.clone(), from, limit: limit as u32, whole }).await?;
         for message in page.messages.iter().take(usize::try_from(most - listed).unwrap_or(usize::MAX)) {
             link.target.output.print_line(message, describe)?;
             listed += 1;
@@ -108,7 +109,7 @@ fn describe(refused: &RefusedMessage) -> String {
 pub(super) async fn retry(link: &NamedLink, count: Option<u64>, plan: PlanFlags) -> anyhow::Result<()> {
     let (name, member) = (&link.name, link.target.newest().await?);
     let total =
-        super::ask(&member, ListRefused { name: name.clone(), from: 0, limit: 1, whole: false }).await?.total;
+        ask_member(&member, ListRefused { name: name.clone(), from: 0, limit: 1, whole: false }).await?.total;
     let wanted = total.min(count.unwrap_or(total));
     let request = |count| RetryRefused { name: name.clone(), count: Some(count) };
     let outcome = member.ask(PlanFlags::DRY_RUN.of(request(wanted))).await?;
@@ -118,7 +119,7 @@ pub(super) async fn retry(link: &NamedLink, count: Option<u64>, plan: PlanFlags)
     let result = interruptible(async {
         let mut left = wanted;
         while left > 0 {
-            let answer = super::ask(&member, plan.of(request(left))).await?.answer;
+            let answer = ask_member(&member, plan.of(request(left))).await?.answer;
             let Retried { retried, stopped } = answer.context("the node gives no answer")?;
             left -= retried;
             progress.add(retried);
