@@ -130,7 +130,9 @@ fn cluster_touches_neither_the_data_nor_the_link_targets_of_another() -> Result<
         let script = "$Q sub -p $QUARTET_PORT -i s -c -q 1 -t b -E && $Q pub -p $QUARTET_PORT -q 1 -t a -m x && $Q status >/dev/null; \
                       $Q sub -p $QUARTET_PORT -i s -c -q 1 -t b -C 1 && $Q link show out";
         let line = format!(
-            "QUARTET__NODE__DATA_DIR=real QUARTET_SHARED_KEY=real.key $Q dev --temporary --apply f.toml -- sh -c '{script}'"
+            "QUARTET__LISTENER__0__ADDRESS={} QUARTET__NODE__DATA_DIR=real QUARTET_SHARED_KEY=real.key \
+             $Q dev --temporary --apply f.toml -- sh -c '{script}'",
+            target.local_addr()?
         );
         let done = Finished::from(shell(&line, home.path())?.output().await?).expect_code(0)?;
         done.says(&["the link out is paused"])?;

@@ -55,7 +55,13 @@ impl DevNode {
     pub(crate) fn all_of(directory: &ClusterDirectory, count: u16) -> anyhow::Result<Vec<Self>> {
         let mut nodes = Vec::new();
         for number in 1..=count {
-            let config = Config::load(&directory.configuration(number), Overrides::of_process(&[]))?;
+            // The same overrides as the node gets in `start`.
+            let overrides = if is_temporary(directory.root()) {
+                Overrides::default()
+            } else {
+                Overrides::of_process(&[])
+            };
+            let config = Config::load(&directory.configuration(number), overrides)?;
             nodes.push(Self::new(number, directory, &config)?);
         }
         Ok(nodes)
