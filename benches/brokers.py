@@ -1,5 +1,6 @@
 """Starts and stops the brokers that are compared, with empty directories, on loopback or in a private network."""
 
+import getpass
 import os
 import re
 import secrets
@@ -37,6 +38,16 @@ def version_in(*command):
     return re.search(r"\d+\.\d+\.\d+", subprocess.run(command, capture_output=True, text=True).stdout)[0]
 
 
+def make_certificate(directory: Path) -> None:
+    """Writes server.pem and server.key, and ca.pem, which signs them."""
+    request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc"
+    authority = "-subj /CN=ca -keyout ca.key -out ca.pem"
+    server = "-subj /CN=server -keyout server.key -out server.pem -CA ca.pem -CAkey ca.key"
+    server += f" -addext subjectAltName=IP:{HOST} -addext basicConstraints=CA:FALSE"
+    for flags in authority, server:
+        subprocess.run(f"{request} {flags}".split(), cwd=directory, check=True, capture_output=True)
+
+
 def accepts_clients(host, port):
     connect = b"\x10\x11\x00\x04MQTT\x04\x02\x00\x3c\x00\x05probe"
     with suppress(OSError), socket.create_connection((host, port), timeout=5) as connection:
@@ -60,6 +71,9 @@ class Loopback:
 class Broker:
     """One broker or cluster. While it is `running`, `ports` are those for MQTT and `pids` its processes."""
 
+    # The scheme of the load's URLs: mqtt, mqtts or ws. With the last two, each node has a second listener, on its `transport_ports`.
+    transport = "mqtt"
+
     def is_installed(self):
         return os.access(self.program, os.X_OK)
 
@@ -70,6 +84,8 @@ class Broker:
         with tempfile.TemporaryDirectory(prefix="quartet-bench-", dir=parent) as directory:
             self.directory = Path(directory)
             try:
+                if self.transport == "mqtts":
+                    make_certificate(self.directory)
                 self.start()
                 for host, port in zip(self.hosts, self.ports):
                     self.wait_for(host, port)
@@ -83,6 +99,12 @@ class Broker:
     @property
     def pids(self):
         return [process.pid for process in self.processes]
+
+    def target_flags(self) -> str:
+        """How `quartet bench` reaches the broker."""
+        ports = self.ports if self.transport == "mqtt" else self.transport_ports
+        targets = ",".join(f"{self.transport}://{HOST}:{port}" for port in ports)
+        return f"--targets {targets}" + (f" --cafile {self.directory}/ca.pem" if self.transport == "mqtts" else "")
 
     def counters(self):
         """What the broker itself has counted so far."""
@@ -138,19 +160,21 @@ class Broker:
 
 
 class Quartet(Broker):
-    setup = "three nodes with default settings; syncs on a majority before it acknowledges"
-
-    def __init__(self, name, program):
-        self.name, self.program, self.environment = name, program.resolve(), {}
+    def __init__(self, name, program, size=3):
+        self.name, self.program, self.size, self.environment = name, program.resolve(), size, {}
+        self.setup = "three nodes with default settings; syncs on a majority before it acknowledges"
+        if size == 1:
+            self.setup = "default settings; syncs before it acknowledges"
 
     def version(self):
         return subprocess.check_output([self.program, "--version"], text=True).strip().removeprefix("quartet ")
 
     def start(self):
-        ports = free_ports(9)
-        self.ports, cluster, self.http = ports[:3], ports[3:6], ports[6:]
+        ports = free_ports(4 * self.size)
+        self.ports, cluster, self.http, self.transport_ports = (ports[kind::4] for kind in range(4))
+        second = {"mqtts": 'tls = true\ncertificate = "server.pem"\nkey = "server.key"', "ws": 'protocol = "websocket"'}.get(self.transport)
         seeds = [f"node-{node}={self.hosts[node]}:{port}" for node, port in enumerate(cluster)]
-        for node, host in enumerate(self.hosts):
+        for node, host in enumerate(self.hosts[: self.size]):
             config = f"""[node]
                 name = "node-{node}"
                 data_dir = "data-{node}"
@@ -164,6 +188,8 @@ class Quartet(Broker):
                 [http]
                 address = "{HOST}:{self.http[node]}"
                 """
+            if second:
+                config += f'[[listener]]\naddress = "{host}:{self.transport_ports[node]}"\nanonymous = "allow"\n{second}\n'
             self.spawn_node(node, self.program, "server", "--config", self.write(f"{node}.toml", config), **self.environment)
 
     def counters(self):
@@ -185,6 +211,8 @@ class Mosquitto(Broker):
     setup = "one process, in memory"
     # The program that the user has named, if any.
     given = None
+    # The most messages in flight to a client; 0 is no limit.
+    window = 0
 
     def __init__(self):
         found = [PEERS / "mosquitto/mosquitto", shutil.which("mosquitto") or "/usr/sbin/mosquitto", "/usr/local/sbin/mosquitto"]
@@ -196,13 +224,43 @@ class Mosquitto(Broker):
         return version_in(self.program, "-h")
 
     def start(self):
-        self.ports = free_ports(1)
-        config = f"""listener {self.ports[0]} {HOST}
+        self.ports, self.transport_ports = ([port] for port in free_ports(2))
+        # Started as root, it would become a user who cannot read its key.
+        config = f"""user {getpass.getuser()}
+            listener {self.ports[0]} {HOST}
             allow_anonymous true
             max_queued_messages 0
-            max_inflight_messages 0
-            set_tcp_nodelay true"""
+            max_inflight_messages {self.window}
+            set_tcp_nodelay true
+            """
+        if second := {"mqtts": "certfile server.pem\nkeyfile server.key", "ws": "protocol websockets"}.get(self.transport):
+            config += f"listener {self.transport_ports[0]} {HOST}\n{second}"
         self.spawn(self.program, "-c", self.write("mosquitto.conf", config))
+
+
+class FlashMq(Broker):
+    name = "FlashMQ"
+    setup = "one process with a thread for each core, in memory"
+    # It has no package in Debian or conda-forge, so the user names it.
+    program = Path("/nonexistent")
+
+    def version(self) -> str:
+        return version_in(self.program, "--version")
+
+    def start(self) -> None:
+        self.ports, self.transport_ports = ([port] for port in free_ports(2))
+        config = """allow_anonymous true
+            max_qos_msg_pending_per_client 65535
+            max_qos_bytes_pending_per_client 2000000000
+            client_max_write_buffer_size 1000000000
+            """
+        listeners = {self.ports[0]: "protocol mqtt"}
+        tls = f"protocol mqtt\nfullchain {self.directory}/server.pem\nprivkey {self.directory}/server.key"
+        if second := {"mqtts": tls, "ws": "protocol websockets"}.get(self.transport):
+            listeners[self.transport_ports[0]] = second
+        for port, keys in listeners.items():
+            config += f"listen {{\n{keys}\nport {port}\ninet_protocol ip4\ninet4_bind_address {HOST}\ntcp_nodelay true\n}}\n"
+        self.spawn(self.program, "--config-file", self.write("flashmq.conf", config))
 
 
 class Nats(Broker):

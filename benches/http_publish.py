@@ -3,12 +3,16 @@
 
 import argparse
 import json
+import secrets
 import subprocess
 import tempfile
 import time
 import urllib.request
 from base64 import b64encode
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
+from typing import NamedTuple
 
 from brokers import HOST, Quartet
 
@@ -44,42 +48,59 @@ def slowest_probe(url: str, load: subprocess.Popen[str]) -> float:
     return slowest
 
 
+class Result(NamedTuple):
+    messages: int
+    messages_a_second: float
+    failed_requests: int
+    p99_ms: float
+    slowest_probe_ms: float
+
+
+def quartet(nodes: Quartet, words: str) -> str:
+    command = [nodes.program, *words.split(), "--config", nodes.directory / "0.toml"]
+    return subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip()
+
+
+@contextmanager
+def shop(nodes: Quartet) -> Iterator[Callable[[int, int, bool, int], Result]]:
+    """Adds the stream and a user. Yields a function that runs one of `LOADS` for so many seconds."""
+    quartet(nodes, "cluster wait")
+    quartet(nodes, "stream add orders --filter orders/# --keep 7d")
+    login = b64encode(f"shop:{quartet(nodes, 'user add shop')}".encode()).decode()
+    roles = [node["role"] for node in json.loads(quartet(nodes, "status --json"))["nodes"]]
+    url = f"http://{HOST}:{nodes.http[roles.index('follower')]}"
+
+    def run_load(connections: int, size: int, is_kept: bool, duration: int) -> Result:
+        headers = ["-H", f"Authorization: Basic {login}", *([] if is_kept else ["-H", "Connection: close"])]
+        flags = f"-t1 -c{connections} -d{duration} --timeout 30 -s {script.name} {url} -- {size} {secrets.token_hex(2)}".split()
+        with subprocess.Popen(["wrk", *headers, *flags], stdout=subprocess.PIPE, text=True) as load:
+            probe = slowest_probe(url, load)
+            requests, seconds, failed, p99 = map(float, load.communicate()[0].splitlines()[-1].split())
+        messages = int(requests - failed) * size
+        return Result(messages, messages / seconds, int(failed), p99, 1000 * probe)
+
+    with tempfile.NamedTemporaryFile("w") as script:
+        print(SCRIPT, file=script, flush=True)
+        # Readiness follows the start of a node by a second.
+        time.sleep(2)
+        yield run_load
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--program", type=Path, default=Path("target/release/quartet"))
     parser.add_argument("--seconds", type=int, default=10)
     options = parser.parse_args()
-    program = options.program.resolve()
-    broker = Quartet("Quartet", program)
-    with tempfile.TemporaryDirectory() as directory, broker.running(Path(directory)):
-        config, script = next(Path(directory).rglob("0.toml")), Path(directory) / "load.lua"
-        script.write_text(SCRIPT)
-
-        def quartet(words: str) -> str:
-            return subprocess.run([program, *words.split(), "--config", config], capture_output=True, text=True, check=True).stdout.strip()
-
-        quartet("cluster wait")
-        quartet("cluster upgrade")
-        quartet("stream add orders --filter orders/# --keep 7d")
-        login = b64encode(f"shop:{quartet('user add shop')}".encode()).decode()
-        roles = [node["role"] for node in json.loads(quartet("status --json"))["nodes"]]
-        url = f"http://{HOST}:{broker.http[roles.index('follower')]}"
+    with Quartet("Quartet", options.program).running(None) as nodes, shop(nodes) as run_load:
         print("| connections | messages in a request | messages a second | failed requests | p99, ms | slowest probe, ms |")
         print("| --- | --- | --- | --- | --- | --- |")
-        # Readiness follows the start of a node by a second.
-        time.sleep(2)
         answered = 0
-        for turn, (connections, size, is_kept) in enumerate(LOADS):
-            headers = ["-H", f"Authorization: Basic {login}", *([] if is_kept else ["-H", "Connection: close"])]
-            flags = f"-t1 -c{connections} -d{options.seconds} --timeout 30 -s {script} {url} -- {size} {turn}".split()
-            with subprocess.Popen(["wrk", *headers, *flags], stdout=subprocess.PIPE, text=True) as load:
-                probe = slowest_probe(url, load)
-                requests, seconds, failed, p99 = map(float, load.communicate()[0].splitlines()[-1].split())
-            messages = int(requests - failed) * size
+        for connections, size, is_kept in LOADS:
+            messages, rate, failed, p99, probe = run_load(connections, size, is_kept, options.seconds)
             answered += messages
             kind = f"{connections:,}" if is_kept else f"{connections:,}, new for each request"
-            print(f"| {kind} | {size:,} | {messages / seconds:,.0f} | {failed:.0f} | {p99:.0f} | {probe * 1000:.0f} |", flush=True)
-        print(f"{answered:,} messages were answered, and {json.loads(quartet('stream show orders --json'))['messages']:,} are stored")
+            print(f"| {kind} | {size:,} | {rate:,.0f} | {failed} | {p99:.0f} | {probe:.0f} |", flush=True)
+        print(f"{answered:,} messages were answered, and {json.loads(quartet(nodes, 'stream show orders --json'))['messages']:,} are stored")
 
 
 if __name__ == "__main__":

@@ -15,12 +15,12 @@ from brokers import HOST, BenchError
 from devices import packet, text
 
 
-def write_database(path: Path, sessions: int) -> None:
+def write_database(path: Path, sessions: int, common_filter: bytes | None) -> None:
     """A mosquitto.db of format 5. Its import is far quicker than a connection for each session."""
     with path.open("wb") as file:
         file.write(b"\0\xb5\0mosquitto db" + struct.pack(">IIIIQQ", 0, 5, 1, 16, 0, 1 << 56))
         for number in range(sessions):
-            name, topics = b"meter-%d" % number, b"fleet/meter-%d/commands/#" % number
+            name, topics = b"meter-%d" % number, common_filter or b"fleet/meter-%d/commands/#" % number
             file.write(struct.pack(">IIQIHH", 6, 16 + len(name), 0, 0xFFFFFFFF, 0, len(name)) + name)
             file.write(struct.pack(">IIIHHBB", 5, 10 + len(name + topics), 0, len(name), len(topics), 1, 0) + name + topics)
 
@@ -30,9 +30,10 @@ def empty(cluster: Cluster, node: int) -> None:
     shutil.rmtree(cluster.nodes.directory / f"data-{node}")
 
 
-def restore(cluster: Cluster, sessions: int) -> None:
+def restore(cluster: Cluster, sessions: int, common_filter: bytes | None = None) -> None:
+    """Each session has the common filter, or else one of its own."""
     directory = cluster.nodes.directory
-    write_database(directory / "mosquitto.db", sessions)
+    write_database(directory / "mosquitto.db", sessions, common_filter)
     (directory / "mosquitto.conf").write_text(f"persistence true\npersistence_location {directory}/\n")
     subprocess.run([cluster.nodes.program, "import", "mosquitto.conf"], cwd=directory, check=True, stdout=subprocess.DEVNULL)
     for node in range(3):

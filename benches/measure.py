@@ -11,7 +11,7 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from brokers import HOST, BenchError
+from brokers import BenchError
 
 # Seconds that a load may take beyond its duration: a broker that is behind still delivers its backlog.
 LOAD_TIMEOUT = 300
@@ -89,12 +89,12 @@ def megabytes(broker):
 
 
 def load(program, broker, flags, seconds, meanwhile=lambda: None, persistent=True):
-    targets, pids = ",".join(f"{HOST}:{port}" for port in broker.ports), ",".join(map(str, broker.pids))
+    pids = ",".join(map(str, broker.pids))
     # A case of the suite has its own version, and clean sessions.
     is_of_suite = "--case " in flags
     version = "" if "-V " in flags or is_of_suite else "-V 311"
     sessions = "--persistent" if persistent and not is_of_suite else ""
-    command = f"bench --targets {targets} --pid {pids} --duration {seconds}s {version} {sessions} --quiet --json - {flags}"
+    command = f"bench {broker.target_flags()} --pid {pids} --duration {seconds}s {version} {sessions} --quiet --json - {flags}"
     with subprocess.Popen([program, *command.split()], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         try:
             meanwhile()
