@@ -1,5 +1,6 @@
 //! Pages of subscriptions: all of them, or those that match a topic.
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -12,7 +13,7 @@ use crate::inspect::view::GroupView;
 use crate::receivers::inspector::Inspector;
 use crate::values::connection_id::ConnectionId;
 use crate::values::principal::Principal;
-use crate::values::receiver::ReceiverKind;
+use crate::values::receiver::{ReceiverKind, SessionSlot};
 use crate::values::subscription::Subscription;
 
 /// The summary of a subscription.
@@ -37,6 +38,9 @@ pub struct SubscriptionSummary {
 /// The most sessions and filters that one call examines. That takes half a millisecond.
 const MAX_STEPS: usize = 4096;
 
+/// Up to so many subscribers of a topic are looked up and sorted, which takes no longer than those steps.
+const FEW_SUBSCRIBERS: usize = 1024;
+
 impl Inspector<'_> {
     /// Lists up to `limit` subscriptions, ordered by client id and filter. `from` is the previous page's `next`, or `""` for the first
     /// page. With a `topic`, lists only the filters that match it, ignoring a `$share/NAME/` prefix.
@@ -50,8 +54,9 @@ impl Inspector<'_> {
         let (client, filter) = position(from);
         let mut items = Vec::new();
         let mut steps = 0..limit.saturating_mul(STEPS_PER_ITEM).min(MAX_STEPS);
-        let clients =
-            self.receivers.sessions.clients().range::<[u8], _>((Included(client.as_bytes()), Unbounded));
+        let subscribers = topic.and_then(|topic| self.few_subscribers(topic));
+        let clients = subscribers.as_ref().unwrap_or(self.receivers.sessions.clients());
+        let clients = clients.range::<[u8], _>((Included(client.as_bytes()), Unbounded));
         for (client_id, slot) in clients {
             if steps.next().is_none() {
                 return Page { items, next: Some(position_text(client_id, "")) };
@@ -79,6 +84,36 @@ impl Inspector<'_> {
         }
         Page { items, next: None }
     }
+
+    /// The clients that have a filter for this topic. `None` if they are so many that a scan of all clients soon finds a page of them.
+    fn few_subscribers(self, topic: &Topic) -> Option<BTreeMap<Utf8String, SessionSlot>> {
+        let trie = &self.receivers.subscriptions;
+        let levels = || topic.as_bytes().split(|byte| *byte == b'/');
+        if trie.count(levels(), None) > FEW_SUBSCRIBERS {
+            return None;
+        }
+        let mut slots = Vec::new();
+        let mut members = Vec::new();
+        trie.matching_levels(
+            levels(),
+            |slot, _| slots.push(slot),
+            |_, share| members.extend(share.consumers.keys().take(FEW_SUBSCRIBERS + 1 - members.len())),
+        );
+        if members.len() > FEW_SUBSCRIBERS {
+            return None;
+        }
+        let sessions = &self.receivers.sessions;
+        let mut subscribers = BTreeMap::new();
+        for slot in slots.into_iter().chain(members) {
+            // An ended session stays in the trie until background work has come to it.
+            if let Some(session) = sessions.get(slot)
+                && !session.ending
+            {
+                subscribers.insert(session.client_id.clone(), slot);
+            }
+        }
+        Some(subscribers)
+    }
 }
 
 /// Encodes where the next page begins: the length of the client id, a colon, the client id, and the filter.
@@ -105,9 +140,19 @@ mod tests {
 
     #[test]
     fn paging_lists_each_matching_subscription_once() {
+        check_pages(0, "t/x");
+        check_pages(FEW_SUBSCRIBERS, "t/x");
+        check_pages(FEW_SUBSCRIBERS, "$share/g/t/+");
+    }
+
+    /// Besides four clients, there is a `crowd` with this filter.
+    fn check_pages(crowd: usize, filter_of_crowd: &str) {
         let mut broker = Broker::new(1, Settings::default());
-        let wanted = [("a", "t/#"), ("a", "u"), ("b:1", "$share/g/t/+"), ("b:1", "+/x"), ("d", "t/x")];
-        for client in ["a", "b:1", "c", "d"] {
+        let crowd = Vec::from_iter((0..crowd).map(|number| format!("e{number:04}")));
+        let mut wanted =
+            Vec::from([("a", "t/#"), ("a", "u"), ("b:1", "$share/g/t/+"), ("b:1", "+/x"), ("d", "t/x")]);
+        wanted.extend(crowd.iter().map(|client| (client.as_str(), filter_of_crowd)));
+        for client in ["a", "b:1", "c", "d"].into_iter().chain(crowd.iter().map(String::as_str)) {
             let client_id = Utf8String::try_from(client).expect("an id");
             let principal = Principal(Utf8String::default());
             let slot =
@@ -116,6 +161,7 @@ mod tests {
                 let filter = TopicFilter::try_from(*filter).expect("a filter");
                 let options = SubscriptionOptions::new(QoS::AtLeastOnce);
                 let subscription = Subscription { options, identifier: None };
+                broker.receivers.subscriptions.insert(&filter, slot, subscription);
                 broker
                     .receivers
                     .sessions
@@ -123,8 +169,8 @@ mod tests {
             }
         }
         let topic = Topic::try_from("t/x").expect("a topic");
-        let matching = [wanted[0], wanted[2], wanted[3], wanted[4]];
-        for (topic, expected) in [(None, &wanted[..]), (Some(&topic), &matching)] {
+        let matching = [&wanted[..1], &wanted[2..]].concat();
+        for (topic, expected) in [(None, &wanted[..]), (Some(&topic), &matching[..])] {
             let (mut found, mut from) = (Vec::new(), String::new());
             loop {
                 let page = broker.inspect().subscription_page(topic, &from, 1);
