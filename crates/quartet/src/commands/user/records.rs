@@ -20,7 +20,8 @@ impl<'a> Records<'a> {
     fn cell(&mut self) -> Option<String> {
         let ends = [self.separator, '\n'];
         let Some(mut quoted) = self.rest.trim_start_matches(' ').strip_prefix('"') else {
-            let (cell, rest) = self.rest.split_at(self.rest.find(ends).unwrap_or(self.rest.len()));
+            let end = self.rest.bytes().position(|byte| byte == b'\n' || char::from(byte) == self.separator);
+            let (cell, rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
             self.rest = rest;
             return Some(cell.trim_end_matches('\r').to_owned());
         };
@@ -91,6 +92,9 @@ pub(super) fn guarded(text: &str) -> String {
 
 /// Undoes [`guarded`].
 pub(super) fn unguarded(cell: &str) -> String {
+    if !cell.contains('\'') {
+        return cell.to_owned();
+    }
     let mut text = String::new();
     for part in cell.split_inclusive(CELL_ENDS) {
         match part.strip_prefix('\'') {

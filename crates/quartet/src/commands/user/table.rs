@@ -21,6 +21,8 @@ pub(super) const COLUMNS: [&str; 12] = [
     "tenant",
 ];
 
+const LONGEST_COLUMN: usize = "only_own_client_ids".len();
+
 /// Word prefixes that suggest a column affects who may log in. An unknown column with such a heading is an error, unless `--ignore-column`
 /// names it.
 const OF_ACCESS: [&str; 18] = [
@@ -50,7 +52,16 @@ fn plain(heading: &str) -> String {
 
 /// Maps a heading to its name in `COLUMNS`, ignoring case, spaces, hyphens and underscores.
 pub(super) fn column(heading: &str) -> Option<&'static str> {
-    match heading.trim().to_lowercase().replace([' ', '\u{a0}', '-', '_'], "").as_str() {
+    // Each cell of a table is tested too, so this ends at the first character that no heading has.
+    let mut word = String::new();
+    for letter in heading.trim().chars() {
+        if letter.is_ascii_alphabetic() && word.len() < LONGEST_COLUMN {
+            word.push(letter.to_ascii_lowercase());
+        } else if !matches!(letter, ' ' | '\u{a0}' | '-' | '_') {
+            return None;
+        }
+    }
+    match word.as_str() {
         "user" | "username" | "userid" => Some("name"),
         "group" => Some("groups"),
         "clientid" => Some("client_ids"),
@@ -178,7 +189,7 @@ impl<'a> UserTable<'a> {
     /// Parses one row into a user. Returns `None` for an empty row or a comment.
     fn user(&self, cells: &[String], follows_gap: bool) -> Result<Option<UserFields>, String> {
         let is_row = |line: &str| line.matches(self.separator).count() + 1 >= self.columns.len();
-        if cells.iter().any(|cell| cell.lines().skip(1).any(is_row)) {
+        if cells.iter().any(|cell| cell.contains('\n') && cell.lines().skip(1).any(is_row)) {
             return Err("a cell goes on in the next line, which looks like a row; close its quotation mark"
                 .to_owned());
         }
@@ -210,15 +221,18 @@ impl<'a> UserTable<'a> {
         if filled(cells.get(self.columns.len()..).unwrap_or_default()) > 0 {
             return Err("it has more cells than there are headings; put quotation marks around a cell that has the separator".to_owned());
         }
-        let first = cells[0].trim();
-        let is_sum = ["total", "sum"].contains(&plain(first).as_str());
-        let is_prose = is_sum || first.contains(' ') || plain(first).is_empty();
-        // A spreadsheet fills the row of a remark with empty cells, and that of a sum with a number.
-        let is_apart = is_doubtful || follows_gap && (is_sum || filled(cells) == 1 || name.contains(' '));
-        if is_prose && self.columns.len() > 1 && (cells.len() == 1 || is_apart) {
-            return Err("it may be a user or a remark below the table; remove it, or give it all its \
+        let may_be_remark = self.columns.len() > 1 && (cells.len() == 1 || follows_gap);
+        if may_be_remark {
+            let first = cells[0].trim();
+            let is_sum = ["total", "sum"].contains(&plain(first).as_str());
+            let is_prose = is_sum || first.contains(' ') || plain(first).is_empty();
+            // A spreadsheet fills the row of a remark with empty cells, and that of a sum with a number.
+            let is_apart = is_doubtful || follows_gap && (is_sum || filled(cells) == 1 || name.contains(' '));
+            if is_prose && (cells.len() == 1 || is_apart) {
+                return Err("it may be a user or a remark below the table; remove it, or give it all its \
                 cells and remove the empty line before it"
-                .to_owned());
+                    .to_owned());
+            }
         }
         let has_secrets =
             self.columns.iter().flatten().any(|column| ["password", "secret", "hash"].contains(column));

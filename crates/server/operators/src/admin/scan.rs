@@ -61,3 +61,10 @@ pub(super) async fn fill<T: Send + 'static>(
     })
     .await
 }
+
+/// Whether `text` contains `part`, which is in lower case, without regard to case. Most texts are in lower case too, and are not converted.
+pub(super) fn contains_lowered(text: &str, part: &str) -> bool {
+    let may_have_capitals =
+        text.bytes().fold(false, |found, byte| found | byte.is_ascii_uppercase() | !byte.is_ascii());
+    if may_have_capitals { text.to_lowercase().contains(part) } else { text.contains(part) }
+}

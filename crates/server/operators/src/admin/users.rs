@@ -35,6 +35,9 @@ use secrets::{Secrets, stand_in, unchecked};
 
 pub use import::MAXIMUM_SLOW;
 
+/// Describing so many changes of present users takes less than a millisecond.
+const EDITS_IN_A_STEP: usize = 64;
+
 const TWO_SECRETS: &str = "it has two secrets already, and one would end; add --replace older if no device uses that one any more, \
                            or --replace newer if that one was lost";
 
@@ -389,9 +392,7 @@ impl Service {
             ));
         }
         let names: Vec<_> = edits.iter().map(|edit| edit.name.clone()).collect();
-        let lines = shortened_list(
-            edits.iter().flat_map(|edit| self.replica().read(|broker| differences_of(broker, edit))),
-        );
+        let lines = self.differences_in_steps(&edits, differences_of);
         let explain = move |Unchanged { why, edit }| {
             let name = names.get(edit as usize).map_or("", |name| name);
             if why == RejectReason::Missing { self.missing_user(name) } else { rejection(name, why) }
@@ -409,6 +410,17 @@ impl Service {
                 tracing::warn!("quartet apply may bring a replaced secret back: {}", status.message());
             }
             commit.await
+        }))
+    }
+
+    /// The shortened list of what the edits change. A present user takes long, so `apply` may run after a few.
+    fn differences_in_steps(
+        &self,
+        edits: &[UserEdit],
+        describe: fn(&Broker, &UserEdit) -> Vec<String>,
+    ) -> Vec<String> {
+        shortened_list(edits.chunks(EDITS_IN_A_STEP).flat_map(|some| {
+            self.replica().read(|broker| Vec::from_iter(some.iter().flat_map(|edit| describe(broker, edit))))
         }))
     }
 

@@ -9,6 +9,8 @@ use quartet_admin::sessions::page_size;
 use quartet_admin::traffic::ListTopicTree;
 use quartet_packet::{Topic, TopicFilter, matches};
 
+use crate::admin::scan::contains_lowered;
+
 /// The maximum number of topics fetched at once. Log entries cannot be applied while retained topics are copied.
 const MAX_BATCH: usize = 512;
 
@@ -70,7 +72,7 @@ fn matcher(search: &str) -> impl Fn(&str) -> bool {
     let part = search.to_lowercase();
     move |topic| match &filter {
         Some(filter) => Topic::try_from(topic).is_ok_and(|topic| matches(filter, &topic)),
-        None => part.is_empty() || topic.to_lowercase().contains(&part),
+        None => part.is_empty() || contains_lowered(topic, &part),
     }
 }
 

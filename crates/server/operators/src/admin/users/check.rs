@@ -8,15 +8,13 @@ use tonic::Status;
 
 use super::secrets::Secrets;
 use super::{differences_of, rejection};
-use crate::admin::plan::shortened_list;
 use crate::admin::service::Service;
 
 impl Perform<CheckImport> for Service {
     async fn perform(&self, CheckImport { body }: CheckImport) -> Result<ImportCheck, Status> {
         let (_, edits, moves) = self.edits_of(body.users, Secrets::Unchecked).await?;
         let check = self.replica().read(|broker| check(broker, &edits))?;
-        let lines = edits.iter().flat_map(|edit| self.replica().read(|broker| changed_fields(broker, edit)));
-        let differences = shortened_list(lines);
+        let differences = self.differences_in_steps(&edits, changed_fields);
         let change = RegistryChange::EditUsers(edits);
         let intent = self.replica().read(|broker| Intent::of_registry(broker, &change));
         let draft =

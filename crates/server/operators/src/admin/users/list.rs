@@ -100,13 +100,7 @@ fn is_old_secret_used(broker: &Broker, user: &state::User) -> bool {
 }
 
 fn matches(request: &ListUsers, user: &state::User) -> bool {
-    let search = request.search.as_str();
-    // Search without regard to case, but convert a text only if needed: most are in lower case already.
-    let has = |text: &str| {
-        text.contains(search)
-            || text.bytes().any(|byte| byte.is_ascii_uppercase() || !byte.is_ascii())
-                && text.to_lowercase().contains(search)
-    };
+    let has = |text: &str| request.search.is_empty() || scan::contains_lowered(text, &request.search);
     (user.is_disabled || !request.disabled)
         && (request.group.is_empty() || user.groups.names().iter().any(|group| **group == request.group))
         && (has(&user.name)
