@@ -62,7 +62,10 @@ pub fn first_place(last: u64, value: Bytes) -> Result<u64, Malformed> {
 /// [`Malformed`] if `value` is not a valid row of backlog items.
 pub fn decode_piece(last: u64, value: Bytes) -> Result<(u64, Vec<Delivery>), Malformed> {
     let ((first, mut reader), mut before) = (open_piece(last, value)?, Previous::default());
-    let items = (first..=last).map(|_| item(&mut reader, &mut before)).collect::<Result<_, _>>()?;
+    let mut items = Vec::with_capacity((last - first + 1) as usize);
+    for _ in first..=last {
+        items.push(item(&mut reader, &mut before)?);
+    }
     reader.end().map(|()| (first, items))
 }
 
@@ -191,7 +194,7 @@ fn put_item(out: &mut Writer<'_>, before: &mut Previous, item: &Delivery) {
     }
 }
 
-#[inline]
+#[inline(always)]
 fn item(reader: &mut Reader, before: &mut Previous) -> Result<Delivery, Malformed> {
     let flags = reader.u8()?;
     let has = |flag| flags & flag != 0;

@@ -60,6 +60,7 @@ pub(crate) fn put_mark(out: &mut Writer<'_>, mark: Mark) {
     }
 }
 
+#[inline]
 pub(crate) fn mark(reader: &mut Reader) -> Result<Mark, Malformed> {
     Ok(match reader.u8()? {
         TOPIC => Mark::Topic(TopicSignature::new(reader.fixed_u64()?, u32::from_be_bytes(reader.array()?))),

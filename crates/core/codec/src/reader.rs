@@ -51,6 +51,7 @@ impl Reader {
         if self.rest.is_empty() { Ok(()) } else { Err(self.malformed("bytes behind its end")) }
     }
 
+    #[inline]
     pub(crate) fn u8(&mut self) -> Result<u8, Malformed> {
         let Some(&byte) = self.rest.first() else {
             return Err(self.malformed("ends early"));
@@ -68,7 +69,16 @@ impl Reader {
     }
 
     /// Reads a LEB128 variable-length integer of at most ten bytes.
+    #[inline]
     pub(crate) fn u64(&mut self) -> Result<u64, Malformed> {
+        if let Some(&short @ ..0x80) = self.rest.first() {
+            self.rest.advance(1);
+            return Ok(short.into());
+        }
+        self.long_u64()
+    }
+
+    fn long_u64(&mut self) -> Result<u64, Malformed> {
         let mut value = 0_u64;
         let mut length = 0;
         for &byte in self.rest.iter() {

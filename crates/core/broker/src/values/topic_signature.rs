@@ -1,6 +1,8 @@
 //! A 12-byte hash of a topic that can be tested against a topic filter. Each item of a stream has such a signature, so a reader with a
 //! narrow filter loads only the messages that may match.
 
+use core::hash::{Hash, Hasher};
+
 use quartet_packet::{Topic, TopicFilter};
 
 use crate::values::digest::{DigestHasher, DigestKind};
@@ -13,7 +15,7 @@ const COUNT_BITS: u32 = 3;
 
 /// Short hashes of a topic and of its levels, with which a stream is filtered without loading its messages. Two different topics have the
 /// same signature with a probability below 2^-32.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TopicSignature {
     /// The number of topic levels, and a short hash of each. The `u64` is split in two to lower its alignment, which keeps the metadata of
     /// each queue item (`Mark`) at 16 bytes.
@@ -29,6 +31,15 @@ pub struct SignatureFilter {
     /// For topics with 1 to 8 levels: which hash bits the filter's literal levels determine, and the value that they must have. `None` if
     /// no topic of that depth matches.
     by_count: [Option<(u64, u64)>; 8],
+}
+
+/// One word, all of whose bits differ from topic to topic. Those of the levels alone are mostly the same in a stream.
+impl Hash for TopicSignature {
+    #[inline]
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let whole = u64::from(self.whole);
+        state.write_u64(self.levels() ^ (whole << 32 | whole));
+    }
 }
 
 impl TopicSignature {

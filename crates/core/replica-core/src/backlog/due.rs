@@ -10,7 +10,7 @@ use super::source::BacklogSource;
 use crate::Moment;
 
 /// A `PublishDue` command is full at this many messages or bytes. The limits bound how long its log entry delays other clients.
-const MAX_MESSAGES: usize = 128;
+const MAX_MESSAGES: usize = 2048;
 const MAX_BYTES: u64 = 1 << 20;
 
 /// Reads the delayed messages and dead letters that are due to be published. One that cannot be read now is skipped, so that it does not

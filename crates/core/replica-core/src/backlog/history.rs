@@ -4,6 +4,8 @@
 //! the remaining items, the search reads one message per topic to check the topic against the reader's filter. An index of topics
 //! would cost every publisher a write.
 
+mod signature_map;
+
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -12,7 +14,7 @@ use core::ops::Range;
 
 use quartet_broker::{
     AccessState, Broker, Delivery, History, HistoryRequest, LinkTenants, Mark, PurgedPositions, SessionSlot,
-    SignatureFilter, TopicSignature, matches_in_stream,
+    SignatureFilter, matches_in_stream,
 };
 use quartet_codec::backlog::sift_piece;
 use roaring::RoaringTreemap;
@@ -20,6 +22,7 @@ use roaring::RoaringTreemap;
 use super::RETRY_INTERVAL;
 use super::source::{BacklogSource, decode_piece_containing, piece_containing};
 use crate::Moment;
+use signature_map::SignatureMap;
 
 /// The number of stream items that one search step may examine, which takes about 10 ms. Reading a message counts as [`MESSAGE_COST`]
 /// items.
@@ -58,7 +61,7 @@ pub struct Search {
 struct Findings {
     /// Caches whether each topic matches the reader's filter, so that only one message per topic is read from disk. `None` means no match.
     /// `Some(n)` is a match, with `n` messages picked so far for a request for the last N per topic.
-    topics: BTreeMap<TopicSignature, Option<u32>>,
+    topics: SignatureMap<Option<u32>>,
     /// The positions picked so far for a reader that wants the last N messages of each topic. The scan runs backwards, and has covered
     /// `looked_back` positions from the end.
     chosen: RoaringTreemap,
@@ -154,6 +157,11 @@ impl Search {
             };
             for position in (first.max(unread.start)..end).rev() {
                 let item = &items[(position - first) as usize];
+                if self.budget > 0 && self.has_enough_of_topic(item) {
+                    self.budget -= 1;
+                    self.findings.looked_back = unread.end - position;
+                    continue;
+                }
                 let Some(is_wanted) = self.try_match(position, item, source)? else { return Ok(false) };
                 let count = if let Mark::Topic(signature) = item.mark
                     && is_wanted
@@ -175,6 +183,15 @@ impl Search {
             }
         }
         Ok(true)
+    }
+
+    /// Whether the item's topic is known not to match, or has its last messages already. That is true of nearly all items of a long stream.
+    fn has_enough_of_topic(&self, item: &Delivery) -> bool {
+        let Mark::Topic(signature) = item.mark else { return false };
+        self.findings
+            .topics
+            .get(&signature)
+            .is_some_and(|count| count.is_none_or(|count| count >= self.request.last))
     }
 
     fn take_chosen<S: BacklogSource>(

@@ -10,6 +10,8 @@ use quartet_codec::Malformed;
 use quartet_codec::backlog::PieceWriter;
 use quartet_packet::{QoS, Topic, TopicFilter, matches};
 
+use quartet_broker::TopicSignature;
+
 use super::*;
 use crate::backlog::Piece;
 
