@@ -129,6 +129,17 @@ pub fn limit_unsent(socket: &impl AsFd, bytes: u32) {
 #[cfg(not(target_os = "linux"))]
 pub fn limit_unsent(_socket: &impl AsFd, _bytes: u32) {}
 
+/// Sends the TCP acknowledgement that the kernel has delayed.
+#[cfg(target_os = "linux")]
+pub(crate) fn acknowledge_input(socket: &impl AsFd) {
+    // The acknowledgement then goes with the next write.
+    let _delayed = socket2::SockRef::from(socket).set_tcp_quickack(true);
+}
+
+/// Does nothing, because macOS has no such option.
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn acknowledge_input(_socket: &impl AsFd) {}
+
 /// Whether the kernel wants more bytes for this socket. If not, it tells the runtime when it does.
 pub(crate) fn wants_bytes(socket: &impl AsFd) -> bool {
     poll(&mut [PollFd::new(socket.as_fd(), PollFlags::POLLOUT)], PollTimeout::ZERO) != Ok(0)

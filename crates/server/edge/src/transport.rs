@@ -65,6 +65,9 @@ pub trait Transport: Send {
     /// The number of bytes that the peer's TCP has acknowledged. `None` if the operating system does not report it.
     fn delivered_bytes(&self) -> Option<u64>;
 
+    /// Lets TCP acknowledge what has arrived at once, and not with the next write.
+    fn acknowledge_input(&self);
+
     /// Whether there is anything to write, either in `outgoing` or in the transport's own buffer.
     fn has_due(&self, outgoing: &WriteBuffer) -> bool;
 

@@ -8,7 +8,7 @@ use quartet_codec::batch::NumberedCommands;
 use quartet_codec::command::{decode_connection_command, is_acknowledge};
 
 use super::entry_budget::EntryBudget;
-use super::schedule::WaitingCommands;
+use super::schedule::{MAX_HELD_BYTES, WaitingCommands};
 use crate::cluster_queue::{ClusterQueue, QueuedCommand};
 use crate::{EstimatedCommands, Proposals, Urgency};
 
@@ -78,9 +78,9 @@ pub(crate) struct Queues {
     cluster: ClusterQueue,
     /// The node that was served last in the round-robin.
     last_served: Option<NodeId>,
-    /// Whether a client command other than an acknowledgement has arrived since the last call of [`waiting`](Self::waiting). The leader may
-    /// be delaying acknowledgements to share an entry with such a command.
-    has_new_request: bool,
+    /// How many client commands other than acknowledgements have arrived since the last call of [`waiting`](Self::waiting). The leader may
+    /// be delaying other commands to share an entry with those.
+    new_requests: u64,
     /// The number of PUBRELs and PUBRECs that have arrived since the last call of [`waiting`](Self::waiting); see [`qos2_acks`].
     new_qos2_acks: usize,
     /// Whether a command that an idle cluster would not produce has arrived since the last call of [`take_activity`](Self::take_activity).
@@ -114,8 +114,7 @@ impl Queues {
             return;
         };
         for segment in segments {
-            self.has_new_request |=
-                segment.numbered.iter().flatten().any(|(_, command)| !is_acknowledge(&command));
+            self.new_requests += requests(&segment.numbered);
             self.new_qos2_acks += qos2_acks(&segment.numbered);
             self.bytes += segment.numbered.commands.len();
             queue.push(segment);
@@ -163,14 +162,14 @@ impl Queues {
     }
 
     pub(super) fn waiting(&mut self) -> Option<WaitingCommands> {
-        let has_new_request = core::mem::take(&mut self.has_new_request);
+        let new_requests = core::mem::take(&mut self.new_requests);
         let new_qos2_acks = core::mem::take(&mut self.new_qos2_acks);
         (!self.is_empty()).then(|| WaitingCommands {
             bytes: self.bytes(),
             commands: self.by_node.values().map(|queue| queue.commands).sum(),
             new_qos2_acks,
             urgency: self.urgency(),
-            has_new_request,
+            new_requests,
             expects_a_node: self.by_node.values().any(|queue| queue.had_sent && !queue.has_sent),
         })
     }
@@ -205,6 +204,14 @@ impl Queues {
     pub(crate) fn is_empty(&self) -> bool {
         self.cluster.is_empty() && self.by_node.values().all(|queue| queue.segments.is_empty())
     }
+}
+
+/// Counts the commands of a segment that are no acknowledgements. No entry is delayed for a long segment, so its count need not be exact.
+fn requests(segment: &NumberedCommands) -> u64 {
+    if segment.commands.len() >= MAX_HELD_BYTES {
+        return segment.count.into();
+    }
+    segment.iter().flatten().filter(|(_, command)| !is_acknowledge(command)).count() as u64
 }
 
 /// Counts the PUBRELs and PUBRECs of a segment. Only a lone one matters, so a longer segment is not decoded, and counts as many.

@@ -18,6 +18,10 @@
 //! If clients wait for each acknowledgement before they publish again, no new request can join the delayed commands, and the delay only
 //! slows those clients down. The leader notices that its waits time out, stops delaying, and tries again from time to time.
 //!
+//! A publisher that keeps a window full sends a new message for each answer, one by one. If the first began an entry, the others would wait
+//! for it, and every message would take two entries. So the leader waits for as many requests as it has just answered. This too stops if
+//! the waits keep timing out.
+//!
 //! A QoS 2 message causes two acknowledgements at about the same time: the publisher's PUBREL and the subscriber's PUBREC. So the leader
 //! delays the first until the second arrives, to commit both in one entry. This too stops if the waits keep timing out.
 
@@ -38,7 +42,7 @@ const MANY_COMMANDS: u64 = 128;
 const LATE_NODE: Duration = Duration::from_millis(2);
 
 /// Commands are held back for batching only while fewer than this many bytes are queued.
-const MAX_HELD_BYTES: usize = 4 << 10;
+pub(super) const MAX_HELD_BYTES: usize = 4 << 10;
 
 /// The next entry waits at most this long for the entry in flight. A slower entry is bound by the network or the disk rather than the CPU,
 /// so overlapping the two pays off.
@@ -70,8 +74,8 @@ pub(super) struct WaitingCommands {
     /// The number of PUBRELs and PUBRECs that have arrived since the previous summary.
     pub(super) new_qos2_acks: usize,
     pub(super) urgency: Urgency,
-    /// Whether a client command other than an acknowledgement has arrived since the previous summary.
-    pub(super) has_new_request: bool,
+    /// How many client commands other than acknowledgements have arrived since the previous summary.
+    pub(super) new_requests: u64,
     /// Whether a node had commands for the last entry, and has sent none since that was applied.
     pub(super) expects_a_node: bool,
 }
@@ -101,15 +105,17 @@ pub(super) struct Schedule {
     /// while the entry is not yet applied.
     pause_ends: Option<Moment>,
     last_request: Option<Moment>,
-    /// Whether the queued commands include a request (a client command other than an acknowledgement).
-    has_request: bool,
-    /// Whether the previous entry had a client command other than an acknowledgement. If that was a QoS 2 PUBLISH, a PUBREL and a PUBREC
-    /// will follow, and can share an entry.
-    had_request: bool,
+    /// The requests (client commands other than acknowledgements) among the queued commands.
+    requests: u64,
+    /// Those of the previous entry. If one was a QoS 2 PUBLISH, a PUBREL and a PUBREC will follow, and can share an entry.
+    requests_before: u64,
+    /// How many requests are queued once each of the previous entry is followed by a new one.
+    full_window: u64,
     /// The number of PUBRELs and PUBRECs among the queued commands.
     qos2_acks: usize,
     for_request: Hold,
     for_ack: Hold,
+    for_window: Hold,
 }
 
 impl Default for Schedule {
@@ -120,11 +126,13 @@ impl Default for Schedule {
             last_entry: None,
             pause_ends: None,
             last_request: None,
-            has_request: false,
-            had_request: false,
+            requests: 0,
+            requests_before: 0,
+            full_window: 0,
             qos2_acks: 0,
             for_request: Hold::default(),
             for_ack: Hold { credit: MAX_CREDIT, ..Hold::default() },
+            for_window: Hold::default(),
         }
     }
 }
@@ -160,6 +168,7 @@ impl Schedule {
     /// last entry took, up to [`MAX_PAUSE`].
     pub(super) fn note_all_applied(&mut self, now: Moment) {
         self.pause_ends = self.last_entry.map(|last| now + (now - last).min(MAX_PAUSE));
+        self.full_window = self.requests + self.requests_before;
     }
 
     /// Returns the time until which to delay the queued commands, or `None` if the caller must propose them now. Call it again when more
@@ -207,14 +216,21 @@ impl Schedule {
     fn delay_for_pause_or_start_entry(&mut self, now: Moment, waiting: WaitingCommands) -> Option<Moment> {
         // Waiting to batch pays off only if another client request comes soon. Predict its arrival from the gap between the last two.
         let mut next_request = None;
-        if waiting.has_new_request {
+        if waiting.new_requests > 0 {
             next_request = Some(now + (now - self.last_request.unwrap_or(now)));
             self.last_request = Some(now);
-            self.has_request = true;
+            self.requests += waiting.new_requests;
         }
-        let is_first_ack = self.had_request && !self.has_request && self.qos2_acks == 1;
+        let is_first_ack = self.requests_before > 0 && self.requests == 0 && self.qos2_acks == 1;
+        let is_refilling = waiting.urgency == Urgency::Urgent
+            && (1..self.full_window).contains(&self.requests)
+            && waiting.bytes < MAX_HELD_BYTES;
         let (until, hold) = match self.pause_ends {
             None if waiting.bytes < LARGE_BYTES => (self.last_entry.map(|last| last + OVERLAP_AFTER), None),
+            Some(ends) if self.for_window.credit > 0 && is_refilling => {
+                (Some(ends + HOLD), Some(&mut self.for_window))
+            }
+            Some(_) if self.for_window.is_active => (None, None),
             Some(ends) if next_request.is_some_and(|next| now >= ends || next > ends + HOLD) => (None, None),
             Some(ends) if self.for_request.credit > 0 && waiting.bytes < MAX_HELD_BYTES => {
                 (Some(ends + HOLD), Some(&mut self.for_request))
@@ -232,10 +248,10 @@ impl Schedule {
         }
         self.last_entry = Some(now);
         self.pause_ends = None;
-        self.had_request = self.has_request;
-        self.has_request = false;
+        self.requests_before = core::mem::take(&mut self.requests);
         self.for_request.score_batching_delay(until.is_some());
         self.for_ack.score_batching_delay(until.is_some());
+        self.for_window.score_batching_delay(until.is_some());
         None
     }
 }
@@ -249,11 +265,11 @@ mod tests {
         commands: 1,
         new_qos2_acks: 0,
         urgency: Urgency::Ordinary,
-        has_new_request: true,
+        new_requests: 1,
         expects_a_node: false,
     };
     const PUBREL: WaitingCommands =
-        WaitingCommands { bytes: 10, new_qos2_acks: 2, has_new_request: false, ..PUBLISH };
+        WaitingCommands { bytes: 10, new_qos2_acks: 2, new_requests: 0, ..PUBLISH };
     const PUBACK: WaitingCommands =
         WaitingCommands { new_qos2_acks: 0, urgency: Urgency::Unawaited, ..PUBREL };
     const ENTRY: Duration = Duration::from_micros(400);
@@ -320,6 +336,31 @@ mod tests {
             ),
             None
         );
+    }
+
+    #[test]
+    fn entry_waits_until_a_window_is_full_again_but_not_for_long() {
+        let urgent = |new_requests| WaitingCommands { urgency: Urgency::Urgent, new_requests, ..PUBLISH };
+        let (start, applied) = (Moment::START, Moment::START + ENTRY);
+        let with_one_of_three = || {
+            let mut schedule =
+                Schedule { for_window: Hold { credit: 1, ..Hold::default() }, ..Schedule::default() };
+            assert_eq!(schedule.delay_or_start_entry(start, urgent(3), Spacing::None), None);
+            schedule.note_all_applied(applied);
+            assert_eq!(
+                schedule.delay_or_start_entry(applied, urgent(1), Spacing::None),
+                Some(applied + ENTRY + HOLD)
+            );
+            schedule
+        };
+        let mut filled = with_one_of_three();
+        assert!(filled.delay_or_start_entry(applied, urgent(1), Spacing::None).is_some());
+        assert_eq!(filled.delay_or_start_entry(applied, urgent(1), Spacing::None), None);
+        assert_eq!(filled.for_window.credit, 2);
+
+        let mut in_vain = with_one_of_three();
+        assert_eq!(in_vain.delay_or_start_entry(applied + ENTRY + HOLD, urgent(0), Spacing::None), None);
+        assert_eq!(in_vain.for_window.credit, 0, "it stops waiting");
     }
 
     /// A schedule whose last entry was made at the start, and is applied.

@@ -56,6 +56,11 @@ impl HandshakeTiming {
         if urgency == Urgency::Ordinary && self.pace.is_waiting(now) { Urgency::Urgent } else { urgency }
     }
 
+    /// Whether more messages of the client are about to come.
+    pub(super) fn is_refilling_window(&self) -> bool {
+        self.pace.is_refilling()
+    }
+
     /// Notes a packet that is sent to the client, and whose message has `bytes`.
     pub(super) fn note_packet(
         &mut self,

@@ -29,6 +29,9 @@ pub(super) const LARGEST_READ: usize = 32 << 10;
 /// part of a message.
 const LARGEST_CONTROL_FRAME: usize = 131;
 
+/// About the bytes of a full TCP segment. A client that has sent more at once does not write its packets one by one.
+const SEGMENT: usize = 1400;
+
 /// Maximum socket reads in one loop. That many fill the read-ahead buffer, unless the WebSocket frames carry no MQTT data.
 const MAX_READS_AT_ONCE: usize = 64;
 
@@ -182,9 +185,13 @@ impl Task {
                 self.connection.note_client_left();
                 self.feed_buffer_to_connection(applied, &mut permit);
             }
-            ReadOutcome::Bytes(_) => {
+            ReadOutcome::Bytes(count) => {
                 self.log_unexpected_tls();
                 self.feed_buffer_to_connection(applied, &mut permit);
+                // With Nagle's algorithm, the client would hold the rest of its window back until this part is committed and answered.
+                if count < SEGMENT && self.timing.is_refilling_window() {
+                    transport.acknowledge_input();
+                }
             }
         }
         true

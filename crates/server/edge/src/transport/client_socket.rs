@@ -87,6 +87,10 @@ impl Stream for ClientSocket {
         self.tcp.delivered_bytes()
     }
 
+    fn acknowledge_input(&self) {
+        self.tcp.acknowledge_input();
+    }
+
     fn write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         if self.limit == UnsentLimit::LARGEST {
             return self.tcp.write(slices);

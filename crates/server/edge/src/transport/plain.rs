@@ -48,6 +48,10 @@ impl<S: Stream> Transport for Plain<S> {
         self.stream.delivered_bytes()
     }
 
+    fn acknowledge_input(&self) {
+        self.stream.acknowledge_input();
+    }
+
     fn has_due(&self, outgoing: &WriteBuffer) -> bool {
         !outgoing.is_empty()
     }

@@ -37,6 +37,9 @@ pub trait Stream: Send + Sync {
     /// The number of bytes that the peer's TCP has acknowledged. `None` if the operating system does not report it.
     fn delivered_bytes(&self) -> Option<u64>;
 
+    /// Lets TCP acknowledge what has arrived at once, and not with the next write.
+    fn acknowledge_input(&self);
+
     /// Writes as much as the stream takes at once.
     ///
     /// # Errors
@@ -96,6 +99,12 @@ impl Stream for TcpStream {
         match self {
             Self::Real(socket) => crate::system::delivered_bytes(socket),
             Self::Simulated(socket) => Some(socket.delivered_bytes()),
+        }
+    }
+
+    fn acknowledge_input(&self) {
+        if let Self::Real(socket) = self {
+            crate::system::acknowledge_input(socket);
         }
     }
 

@@ -299,6 +299,10 @@ impl Stream for TlsSocket {
         Some(self.socket.delivered_bytes()?.saturating_sub(self.overhead))
     }
 
+    fn acknowledge_input(&self) {
+        self.socket.acknowledge_input();
+    }
+
     fn write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         self.flush()?;
         if self.owed == 0 {

@@ -120,6 +120,10 @@ impl<S: Stream> Transport for WebSocket<S> {
         self.socket.stream().stream.delivered_bytes()
     }
 
+    fn acknowledge_input(&self) {
+        self.socket.stream().stream.acknowledge_input();
+    }
+
     fn has_due(&self, outgoing: &WriteBuffer) -> bool {
         !outgoing.is_empty() || self.socket.has_due() || self.close.is_some()
     }

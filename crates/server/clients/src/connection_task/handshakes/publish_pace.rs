@@ -27,6 +27,8 @@ pub(super) struct PublishPace {
     /// The most messages in flight during this period, and during the one before.
     peaks: [u16; 2],
     streak: u8,
+    /// Whether the last PUBLISH was a prompt reaction, and has left room in the window.
+    is_refilling: bool,
     period_ends: MonotonicTime,
     answered_at: MonotonicTime,
     filled_at: MonotonicTime,
@@ -47,6 +49,7 @@ impl PublishPace {
         };
         self.in_flight = self.in_flight.saturating_sub(is_last.into());
         self.answered_at = now;
+        self.is_refilling = false;
     }
 
     /// Notes a PUBLISH of the client at QoS 1 or 2.
@@ -56,11 +59,18 @@ impl PublishPace {
         }
         self.in_flight = self.in_flight.saturating_add(1);
         self.peaks[0] = self.peaks[0].max(self.in_flight);
-        if self.peaks.iter().all(|peak| self.in_flight >= *peak) {
-            let goes_on = now <= self.answered_at.plus(PROMPT) && now <= self.filled_at.plus(MEMORY);
+        let is_prompt = now <= self.answered_at.plus(PROMPT);
+        let is_full = self.peaks.iter().all(|peak| self.in_flight >= *peak);
+        self.is_refilling = is_prompt && !is_full;
+        if is_full {
+            let goes_on = is_prompt && now <= self.filled_at.plus(MEMORY);
             self.streak = if goes_on { self.streak.saturating_add(1) } else { 0 };
             self.filled_at = now;
         }
+    }
+
+    pub(super) fn is_refilling(&self) -> bool {
+        self.is_refilling
     }
 
     /// Whether the client seems to wait for its answers.
@@ -96,6 +106,20 @@ mod tests {
         for offsets in [&[0][..], &[2], &[1; 20]] {
             assert!(rounds(&mut PublishPace::default(), 0..1000, offsets) >= 995, "{offsets:?}");
         }
+    }
+
+    #[test]
+    fn more_is_expected_only_of_a_prompt_client_whose_window_is_not_full() {
+        let is_refilling = |window: &[u64], then: &[u64]| {
+            let mut pace = PublishPace::default();
+            rounds(&mut pace, 0..10, window);
+            rounds(&mut pace, 10..11, then);
+            pace.is_refilling()
+        };
+        assert!(is_refilling(&[0; 20], &[0]) && is_refilling(&[0; 20], &[1; 19]));
+        assert!(
+            !is_refilling(&[0; 20], &[0; 20]) && !is_refilling(&[0; 20], &[4]) && !is_refilling(&[0], &[0])
+        );
     }
 
     #[test]
