@@ -2,7 +2,7 @@
 //! only with `queue_qos0_messages`. A subscriber that keeps reading gets a whole burst, and QoS 0 never overtakes earlier messages that go
 //! through the log.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{
@@ -298,6 +298,81 @@ fn direct_and_logged_qos_0_keep_their_order_on_separate_threads() -> Result<()> 
             let before = last.insert(name.to_owned(), number).unwrap_or(0);
             ensure!(number == before + 1, "{heard} after number {before}");
         }
+        Ok(())
+    })
+}
+
+/// Messages that arrive together are routed together. Each must still reach just the subscribers of its own topic, in order.
+#[test]
+fn qos_0_messages_of_one_write_each_reach_their_own_subscribers_in_order() -> Result<()> {
+    story(LIMIT, async {
+        let cluster = Cluster::shared().await?;
+        let root = unique("mixed");
+        let subscribed = async |node, filter: String| {
+            let mut client =
+                Client::connect(cluster.address(node), &Connect::clean(Version::V5, unique("s"))).await?;
+            client.subscribe(1, &[(&filter, 0)]).await?;
+            anyhow::Ok(client)
+        };
+        let mut plain = Vec::new();
+        let mut members = Vec::new();
+        for node in 0..2 {
+            for level in ["+", "a", "b"] {
+                plain.push((level, subscribed(node, format!("{root}/{level}")).await?));
+            }
+            members.push(subscribed(node, format!("$share/{root}/{root}/shared")).await?);
+        }
+
+        // The stretches of one topic have several lengths. A large payload ends a run, and RETAIN sends the rest through the log.
+        let level_of = |number: u64| {
+            ["a", "a", "a", "b", "c", "d", "shared", "shared", "a", "b", "b"][number as usize % 11]
+        };
+        let mut bytes = Vec::new();
+        for number in 0..COUNT {
+            let payload = numbered("p", number, if number % 97 == 96 { 20_000 } else { 0 });
+            let topic = format!("{root}/{}", level_of(number));
+            bytes.extend(frame::publish_with(
+                Version::V5,
+                &topic,
+                payload,
+                0,
+                None,
+                false,
+                number == COUNT - 50,
+                &[],
+            ));
+        }
+        let mut publisher =
+            Client::connect(cluster.address(0), &Connect::clean(Version::V5, unique("p"))).await?;
+        publisher.send(&bytes).await?;
+
+        for (level, client) in &mut plain {
+            for number in (0..COUNT).filter(|number| ["+", level_of(*number)].contains(level)) {
+                let publish = client.receive_publish().await?;
+                let is_it = parse_numbered(&publish.payload).is_some_and(|(_, came)| came == number);
+                ensure!(
+                    is_it && publish.topic.ends_with(level_of(number)),
+                    "{level}: not {number}: {publish}"
+                );
+            }
+            client.silence().await?;
+        }
+        let mut shared = Vec::new();
+        for member in &mut members {
+            let before = shared.len();
+            member.catch_up().await?;
+            while let Event::Packet(quartet_tests::Packet::Publish(publish)) =
+                member.next(Duration::from_millis(200)).await?
+            {
+                shared.extend(parse_numbered(&publish.payload).map(|(_, number)| number));
+            }
+            ensure!(shared.len() - before > 30, "the members do not take turns: {shared:?}");
+        }
+        shared.sort_unstable();
+        ensure!(
+            shared.iter().copied().eq((0..COUNT).filter(|number| level_of(*number) == "shared")),
+            "{shared:?}"
+        );
         Ok(())
     })
 }

@@ -225,7 +225,7 @@ impl Connection {
             if let Phase::AwaitAuth { connect } = &mut self.phase {
                 connect.read_at = applied;
             }
-            self.auth(now, auth, outputs)
+            self.auth(now, *auth, outputs)
         } else if let Packet::Disconnect(disconnect) = packet {
             self.handle_disconnect(&disconnect, outputs)
         } else {
@@ -333,13 +333,13 @@ impl Connection {
 
     fn write_auth(&mut self, reason: ReasonCode, data: Option<Bytes>) -> Result<(), Error> {
         let authentication_method = self.exchange.as_ref().and_then(|exchange| exchange.method.clone());
-        self.write_pingresp_or_auth(&Packet::Auth(Auth {
+        self.write_pingresp_or_auth(&Packet::Auth(Box::new(Auth {
             reason,
             authentication_method,
             authentication_data: data,
             reason_string: None,
             user_properties: UserProperties::default(),
-        }))
+        })))
     }
 }
 

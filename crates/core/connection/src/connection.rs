@@ -204,7 +204,9 @@ impl Connection {
                 self.left_in_buffer = buffer.len();
             }
             Input::Arriving { bytes } => self.note_arrival(now, bytes),
-            Input::Delivered { packet, message } => self.deliver(now, packet, message, outputs),
+            Input::Delivered { packet, message } => {
+                self.deliver(now, packet, message.as_ref().map(Cleared::borrowed), outputs)
+            }
             Input::Withheld(packet) => self.withhold_denied(&packet, outputs),
             Input::AuthenticationResult(answer) => self.authenticated(now, answer, outputs),
             Input::ConnectDeferred => self.defer_connect(now),
@@ -487,7 +489,7 @@ impl Connection {
         &mut self,
         now: MonotonicTime,
         packet: ServerPacket,
-        message: Option<Cleared>,
+        message: Option<Cleared<&Message>>,
         outputs: &mut Vec<Output>,
     ) {
         match (&self.phase, packet) {
@@ -523,7 +525,7 @@ impl Connection {
             (&Phase::Connected { session }, packet) => {
                 self.follow_resend(now, session, &packet, outputs);
                 if let Some(packet) = self.pass_through_line(now, packet) {
-                    self.send(now, packet, message.as_ref(), outputs);
+                    self.send(now, packet, message, outputs);
                 }
             }
             // Ignore late packets for a connection that has ended. An orphaned connection (closed while awaiting CONNACK) can get them if

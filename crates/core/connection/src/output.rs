@@ -1,5 +1,7 @@
 //! The actions that a connection asks of its driver.
 
+use alloc::vec::Vec;
+
 use bytes::Bytes;
 use quartet_broker::{ConnectionCommand, Message, SessionSlot};
 
@@ -12,15 +14,15 @@ pub enum Output {
     /// ([`Connection::permit_size`](crate::Connection::permit_size)), and a [`Disconnect`](quartet_broker::Disconnect) has its own
     /// reservation.
     Propose(ConnectionCommand),
-    /// Route this QoS 0 message directly to its subscribers, bypassing the log. If a subscriber can only be reached through the log, or
+    /// Route these QoS 0 messages directly to their subscribers, bypassing the log. If a subscriber can only be reached through the log, or
     /// [`has_qos0_in_log`](crate::Connection::has_qos0_in_log) is true, propose the command from
     /// [`through_log`](crate::Connection::through_log) instead. Retained messages, and messages that follow an unanswered command, are
     /// normally output as proposals to begin with.
     Route {
         /// The publisher's session, for No Local [MQTT-3.8.3-3].
         session: SessionSlot,
-        /// The QoS 0 message to route.
-        message: Message,
+        /// Consecutive messages of the client, at least one. They point into the read buffer, so copy those that are kept.
+        messages: Vec<Message>,
     },
     /// Ask the authentication mechanism and return its [`AuthenticationResult`](crate::Input::AuthenticationResult). Only for
     /// [`Config::authentication_methods`](crate::Config::authentication_methods), and one at a time.

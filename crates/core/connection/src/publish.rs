@@ -15,21 +15,14 @@ use alloc::format;
 use alloc::vec::Vec;
 use core::num::NonZeroU16;
 
-use bytes::Bytes;
 use quartet_broker::{
     ConnectionCommand, Message, MessageOutline, Publish, PublishMarks, PublishVerdict, SessionSlot, mutant,
 };
-use quartet_packet::{
-    self as packet, PacketId, PubRec, PublishProperties, QoS, ReasonCode, Topic, Utf8String,
-};
+use quartet_packet::{self as packet, PacketId, PubRec, QoS, ReasonCode, Topic, Utf8String};
 
 use crate::refusals::RefusalOf;
 use crate::reserved_topics::{is_bridge_state, is_reserved, why_reserved};
 use crate::{Connection, DropReason, Error, MonotonicTime, Output};
-
-/// QoS 0 payloads below this many bytes are copied out of the read buffer before routing. A slice would keep the whole buffer in memory
-/// until the slowest subscriber has the message.
-const COPIED_BELOW: usize = 4096;
 
 /// A reason for which this node rejects a PUBLISH. If several apply, only the first one found is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -148,6 +141,8 @@ impl Connection {
     }
 
     /// Resolves the topic alias, takes out the idempotency key, and makes the checks that need no replicated state.
+    // Inlined, since each return would copy the message.
+    #[inline(always)]
     fn resolve_and_check_publish(
         &mut self,
         publish: packet::Publish,
@@ -240,6 +235,7 @@ impl Connection {
 
     /// Checks a QoS 0 PUBLISH, which has no acknowledgement that could carry a reason code. `None` if it is dropped. Its idempotency key is
     /// ignored: the message may be lost, and a retry must not then be rejected as a duplicate.
+    #[inline(always)]
     pub(crate) fn accept_or_drop_qos0(
         &mut self,
         publish: packet::Publish,
@@ -260,7 +256,7 @@ impl Connection {
     fn route_or_propose_qos0(
         &mut self,
         session: SessionSlot,
-        mut message: Message,
+        message: Message,
         dup: bool,
         outputs: &mut Vec<Output>,
     ) {
@@ -284,9 +280,10 @@ impl Connection {
                 marks: PublishMarks::default(),
             };
             self.propose(session, ConnectionCommand::Publish(publish), outputs);
+        } else if let Some(Output::Route { messages, .. }) = outputs.last_mut() {
+            messages.push(message);
         } else {
-            copy_out_of_read_buffer_if_small(&mut message);
-            outputs.push(Output::Route { session, message });
+            outputs.push(Output::Route { session, messages: Vec::from([message]) });
         }
     }
 
@@ -340,16 +337,4 @@ impl Connection {
         self.propose_or_hold(now, session, publish, is_open, outputs);
         Ok(())
     }
-}
-
-/// Copies a small message out of the read buffer.
-fn copy_out_of_read_buffer_if_small(message: &mut Message) {
-    if message.payload.len() >= COPIED_BELOW {
-        return;
-    }
-    message.topic = Topic::detach(&message.topic);
-    if !message.properties.is_empty() {
-        message.properties = PublishProperties::detach(&message.properties);
-    }
-    message.payload = Bytes::copy_from_slice(&message.payload);
 }

@@ -69,7 +69,7 @@ impl Connection {
             // PINGRESP promises nothing, so it does not wait for the log [MQTT-3.12.4-1].
             Packet::PingReq(_) => self.write_pingresp_or_auth(&Packet::PingResp(PingResp)),
             Packet::Disconnect(disconnect) => self.handle_disconnect(&disconnect, outputs),
-            Packet::Auth(auth) => self.auth(now, auth, outputs),
+            Packet::Auth(auth) => self.auth(now, *auth, outputs),
             // The decoder refuses what only servers send, and a second CONNECT.
             Packet::Connect(_)
             | Packet::ConnAck(_)

@@ -25,7 +25,7 @@ impl Connection {
         &mut self,
         now: MonotonicTime,
         packet: ServerPacket,
-        message: Option<&Cleared>,
+        message: Option<Cleared<&Message>>,
         outputs: &mut Vec<Output>,
     ) {
         self.note_answer_written(now, &packet);
@@ -140,7 +140,7 @@ impl Connection {
         &mut self,
         now: MonotonicTime,
         packet: &ServerPacket,
-        message: Option<&Cleared>,
+        message: Option<Cleared<&Message>>,
         outputs: &mut Vec<Output>,
     ) -> Result<(), Error> {
         let ServerPacket::Publish {

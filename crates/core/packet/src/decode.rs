@@ -118,7 +118,7 @@ impl Decoder {
         Some((publish, payload_size))
     }
 
-    // This function and its helpers are inlined, because each return would otherwise copy a 144-byte packet.
+    // This function and its helpers are inlined, because each return would otherwise copy the packet.
     #[inline(always)]
     fn try_decode(
         &mut self,
@@ -241,7 +241,7 @@ impl Decoder {
             PacketType::PingReq => Packet::PingReq(PingReq),
             PacketType::PingResp => Packet::PingResp(PingResp),
             PacketType::Disconnect => Packet::Disconnect(Disconnect::decode(version, self.role, reader)?),
-            PacketType::Auth => Packet::Auth(Auth::decode(reader)?),
+            PacketType::Auth => Packet::Auth(Auth::decode(reader)?.into()),
         };
         reader.finish()?;
         Ok(packet)

@@ -7,7 +7,7 @@ use crate::{
     Subscribe, UnsubAck, Unsubscribe,
 };
 
-/// An MQTT control packet. The large and rare CONNECT and CONNACK are boxed, while PUBLISH needs no allocation.
+/// An MQTT control packet. The large and rare CONNECT, CONNACK and AUTH are boxed, while PUBLISH needs no allocation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[expect(missing_docs, reason = "each variant is documented by the type it holds")]
 pub enum Packet {
@@ -25,7 +25,7 @@ pub enum Packet {
     PingReq(PingReq),
     PingResp(PingResp),
     Disconnect(Disconnect),
-    Auth(Auth),
+    Auth(Box<Auth>),
 }
 
 /// The packet types and their numbers in the fixed header (MQTT 5.0 section 2.1.2).

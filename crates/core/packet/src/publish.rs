@@ -229,6 +229,7 @@ impl<'a> PublishHeader<'a> {
     }
 
     /// Length of the variable header in bytes.
+    #[inline]
     fn header_len(&self, version: Version) -> usize {
         let topic = 2 + self.topic.map_or(0, |topic| topic.as_bytes().len());
         let packet_id = if self.qos > QoS::AtMostOnce { 2 } else { 0 };
@@ -258,7 +259,7 @@ impl<'a> PublishHeader<'a> {
         let has_id = self.qos > QoS::AtMostOnce;
         let dup = if self.dup && has_id { flag::DUP } else { 0 };
         let retain = if self.retain { flag::RETAIN } else { 0 };
-        out.put_u8(PacketType::Publish.value() << 4 | dup | self.qos.value() << 1 | retain);
+        out.extend_from_slice(&[PacketType::Publish.value() << 4 | dup | self.qos.value() << 1 | retain]);
         put_variable_byte_integer(length + payload_length, out);
         crate::properties::put_binary(self.topic.map_or(&[], Topic::as_bytes), out);
         if let (true, Some(packet_id)) = (has_id, self.packet_id) {
@@ -284,7 +285,11 @@ impl<'a> PublishHeader<'a> {
     }
 }
 
+#[inline]
 fn put_variable_byte_integer(value: usize, out: &mut BytesMut) {
+    if let Ok(short @ ..0x80) = u8::try_from(value) {
+        return out.extend_from_slice(&[short]);
+    }
     let (bytes, length) = variable_byte_integer(value);
     out.extend_from_slice(bytes.get(..length).unwrap_or_default());
 }

@@ -98,6 +98,7 @@ fn copy_beside_count<const N: usize>(bytes: &[u8]) -> Bytes {
 }
 
 /// Returns the first control character or non-character, like [`Utf8String::disallowed`]. Also returns `None` if the bytes are not UTF-8.
+#[inline]
 pub(crate) fn disallowed(bytes: &[u8]) -> Option<char> {
     // Fast path for printable ASCII. `fold` has no early exit, so the compiler can vectorize the loop.
     if !bytes.iter().fold(false, |found, &byte| found | !(0x20..0x7F).contains(&byte)) {

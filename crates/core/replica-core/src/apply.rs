@@ -177,6 +177,10 @@ impl<H: Host> Applying<'_, H> {
     }
 
     fn apply_segment(&mut self, segment: &NumberedCommands, first: u32) -> Result<(), ApplyFailure> {
+        if self.local == Some(segment.origin) {
+            // Most commands get an answer. A list that grows in steps would copy them again and again.
+            self.outcome.deliveries.reserve(2 * segment.count as usize);
+        }
         let mut ahead = if self.broker.receivers().has_many_sessions() { Some(segment.iter()) } else { None };
         for (position, command) in (first..).zip(segment.iter()) {
             if let Some(ahead) = &mut ahead

@@ -167,6 +167,7 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
 }
 
 /// Builds the Tokio runtime for client connections. It leaves one core to Raft's thread, because more threads than cores only add wake-ups.
+/// While Raft is idle, the clients borrow that core (`spare_core.rs`).
 fn client_runtime() -> std::io::Result<tokio::runtime::Runtime> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {

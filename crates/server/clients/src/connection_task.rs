@@ -106,15 +106,18 @@ pub(crate) fn spawn(
             tokio::spawn(orphan.wait());
         }
     };
+    let serial = task.id.serial;
     match &listener.protocol {
         Protocol::Mqtt if listener.tls.is_none() && listener.proxies.is_none() => {
-            context.tasks.spawn(async move {
+            let serving = async move {
                 let _open = entrance.refusals.admit();
                 over(task.run(Plain::new(socket)).await);
-            });
+            };
+            context.spare_core.spawn_connection(serial, context.tasks.track_future(serving));
         }
         Protocol::Mqtt | Protocol::WebSocket(_) => {
-            context.tasks.spawn(async move { over(task.enter(socket, entrance).await) });
+            let serving = async move { over(task.enter(socket, entrance).await) };
+            context.spare_core.spawn_connection(serial, context.tasks.track_future(serving));
         }
     }
 }
@@ -292,7 +295,10 @@ impl Task {
                 Output::Propose(command) => {
                     verdict = self.propose(command, permit.as_deref_mut()).or(verdict)
                 }
-                Output::Route { session, message } => self.route(session, message, permit.as_deref_mut()),
+                Output::Route { session, messages } => {
+                    let next_topic = counting_topics::first_topic(remaining.as_slice());
+                    self.route(session, messages, next_topic, permit.as_deref_mut());
+                }
                 Output::Authenticate(step) => verdict = self.authenticate(step),
                 Output::Identify(credentials) => verdict = self.identify(credentials),
                 Output::Write(bytes) => self.outgoing.push(bytes),

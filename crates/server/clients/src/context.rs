@@ -11,6 +11,7 @@ use quartet_broker::{Boot, ConnectionId, NodeId, Origin};
 use quartet_connection::{HeldAccount, MonotonicTime, NodeFacts};
 use quartet_packet::Utf8String;
 use quartet_replica::{Replica, Serving};
+use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, watch};
 use tokio_util::task::TaskTracker;
 
@@ -27,6 +28,7 @@ use crate::qos0::Qos0Router;
 use crate::refusal_events::RefusalEvents;
 use crate::rejections::Rejections;
 use crate::reloadable::ReloadableConfig;
+use crate::spare_core::{SpareCore, busy_time};
 use crate::tenant_rates::TenantRates;
 use crate::topic_tree::TopicTree;
 use crate::trace::Traces;
@@ -37,6 +39,7 @@ use quartet_edge::limits::Limits;
 use quartet_edge::limits::connects::ConnectLimiter;
 use quartet_edge::limits::half_open::HalfOpenSockets;
 use quartet_edge::limits::memory::MemoryMark;
+use quartet_edge::system::usable_cores;
 use quartet_metrics::Metrics;
 
 /// Maximum number of CONNECTs that wait for this node to be able to accept them. Each holds a socket, a task and up to 64 KiB of pipelined
@@ -97,6 +100,7 @@ pub struct ClientContext {
     pub disk: Arc<DiskReserve>,
     /// Tracks all connection tasks, so that shutdown can wait for them.
     pub tasks: TaskTracker,
+    pub(crate) spare_core: Arc<SpareCore>,
     origin: watch::Receiver<Option<Origin>>,
     serving: watch::Receiver<Serving>,
     /// The instant from which the connections' `MonotonicTime` counts.
@@ -106,7 +110,7 @@ pub struct ClientContext {
 }
 
 impl ClientContext {
-    /// Creates the context from the node's configuration and its shared services.
+    /// Creates the context from the node's configuration and its shared services. The clients will run on the caller's runtime.
     pub fn new(
         replica: Replica,
         mailboxes: Arc<Mailboxes>,
@@ -123,6 +127,10 @@ impl ClientContext {
         let most_half_open = limits.maximum_half_open.min((places.all() / 2).max(1));
         let half_open = Arc::new(HalfOpenSockets::new(most_half_open, metrics.half_open.clone()));
         let connect_limiter = Arc::new(ConnectLimiter::new(limits.connects, places.capacity));
+        let raft = replica.clone();
+        // A long entry is applied beside Raft's runtime, which then looks idle.
+        let raft_time = move || busy_time(&raft.runtime()) + raft.apply_time();
+        let spare_core = SpareCore::new(Handle::current(), usable_cores(), raft_time);
         Self {
             origin: replica.origin(),
             serving: replica.serving(),
@@ -155,6 +163,7 @@ impl ClientContext {
             traces: Arc::default(),
             disk,
             tasks: TaskTracker::new(),
+            spare_core,
             started: tokio::time::Instant::now(),
             serials: AtomicU64::new(0),
         }

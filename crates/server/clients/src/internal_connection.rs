@@ -18,7 +18,7 @@ const PROPOSE_AGAIN: Duration = Duration::from_secs(1);
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Messages smaller than this many bytes stay in memory while `pick` skips them. Even a full in-flight window of them takes little memory.
-const SMALL: u32 = 4 << 10;
+const SMALL: usize = 4 << 10;
 
 /// A connection without a socket, which the node itself drives.
 pub struct InternalConnection {
@@ -52,7 +52,8 @@ impl InternalConnection {
         }
         match self.items.pop_front()? {
             MailboxItem::Packet { packet, .. } => Some(packet),
-            MailboxItem::Stored { .. }
+            MailboxItem::Run { .. }
+            | MailboxItem::Stored { .. }
             | MailboxItem::AwaitRoutes(_)
             | MailboxItem::Close(_)
             | MailboxItem::Stop(_) => None,
@@ -83,7 +84,7 @@ impl InternalConnection {
             // has.
             let mut taken = VecDeque::new();
             self.mailbox.take(&mut taken);
-            let is_small = |item: &MailboxItem| item.message().is_none_or(|message| message.size() < SMALL);
+            let is_small = |item: &MailboxItem| item.content_bytes() < SMALL;
             self.items.extend(
                 taken.into_iter().map(|item| if is_small(&item) { item } else { item.without_message() }),
             );
@@ -95,8 +96,10 @@ impl InternalConnection {
                     MailboxItem::Packet { packet, .. } if let Some(found) = pick(packet) => {
                         return self.items.remove(place).map(|_| found);
                     }
-                    MailboxItem::Packet { .. } | MailboxItem::Stored { .. } | MailboxItem::AwaitRoutes(_) => {
-                    }
+                    MailboxItem::Packet { .. }
+                    | MailboxItem::Run { .. }
+                    | MailboxItem::Stored { .. }
+                    | MailboxItem::AwaitRoutes(_) => {}
                     MailboxItem::Close(_) | MailboxItem::Stop(_) => return None,
                 }
             }

@@ -40,6 +40,7 @@ pub mod replica_sink;
 mod reports;
 pub mod revoked;
 mod signal;
+mod spare_core;
 pub mod tenant_rates;
 pub(crate) mod topic_tree;
 pub mod trace;

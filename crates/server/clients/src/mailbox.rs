@@ -16,24 +16,29 @@
 //! Two kinds of items are urgent, and do not wait behind the packets for a slow client: a request to close the connection, and the
 //! confirmation that one of the client's QoS 0 messages has been routed through the Raft log.
 
+mod item;
+mod reservation;
 mod traffic;
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use parking_lot::Mutex;
-use quartet_broker::{CloseReason, LogIndex, Message, MessageHandle, ServerPacket};
+use quartet_broker::{LogIndex, ServerPacket};
 use quartet_connection::{Config, Connection, StopReason};
-use quartet_edge::limits::payloads::{Charge, LARGE};
+use quartet_edge::limits::payloads::LARGE;
 use quartet_packet::{TopicFilter, Utf8String};
 
+pub(crate) use self::item::MailboxItem;
+pub(crate) use self::reservation::MessageReservation;
+use self::reservation::{Parts, cost};
 use self::traffic::TrafficCounters;
 use crate::finish::FinishHandle;
 use crate::published_topics::PublishedTopics;
-use crate::qos0_backlog::{Qos0Backlog, SHARE, TenantBacklog, TenantPart};
+use crate::qos0_backlog::{Qos0Backlog, SHARE, TenantBacklog};
 use crate::revoked::Proofs;
 use crate::signal::Signal;
 
@@ -50,9 +55,6 @@ const KEPT_FOR_LINK: usize = 8 << 20;
 /// Bytes of replayed QoS 0 messages that fit even if the held ones have used up the budget: two batches. The held ones wait for them.
 const PASSING: usize = 2 << 20;
 
-/// Estimated bytes of overhead per message: the heap blocks of the message and its payload, and their reference counts.
-const BLOCKS: usize = 96;
-
 /// The capacity, in items, to which a mailbox's queue shrinks when it becomes empty.
 const ROOM: usize = 256;
 
@@ -62,22 +64,6 @@ pub(super) const FIRST_CAPACITY: usize = 4;
 
 /// Maximum number of QoS 1 and 2 messages in flight to one connection under any settings: the number of packet identifiers.
 const WINDOW: usize = 65_535;
-
-/// An item in a connection's mailbox: a packet to send, or a request to close.
-#[derive(Debug)]
-pub(crate) enum MailboxItem {
-    /// A packet to write.
-    Packet { packet: ServerPacket, message: Option<Arc<Message>> },
-    /// A PUBLISH whose message must be fetched before it is written. If `in_memory` is `None`, the message is on disk under
-    /// `handle`. Otherwise its place is looked up.
-    Stored { packet: ServerPacket, handle: MessageHandle, in_memory: Option<Weak<Message>> },
-    /// The following packets wait until the other nodes route QoS 0 by the subscriptions of this entry.
-    AwaitRoutes(LogIndex),
-    /// The replicated state ends the connection.
-    Close(CloseReason),
-    /// The node ends the connection.
-    Stop(StopReason),
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PushOutcome {
@@ -90,28 +76,6 @@ pub(crate) enum PushOutcome {
     /// The mailbox got more items than the in-flight windows allow, which is a server bug. The connection is closed, and its session loses
     /// nothing.
     Overflowed,
-}
-
-/// Caches a QoS 0 message's memory reservation during fan-out, so that all mailboxes that get the message share one reservation.
-#[derive(Debug, Default)]
-pub(crate) struct MessageReservation {
-    paid: Option<(Arc<Message>, Arc<MessagePart>)>,
-    /// What the tenant of that message holds of it.
-    of_tenant: Option<Arc<MessagePart>>,
-}
-
-/// What a message holds of the budgets. It is one type, so that an item needs only one pointer.
-#[derive(Debug)]
-enum MessagePart {
-    OfNode { _charge: Charge },
-    OfTenant { part: TenantPart, _of_node: Option<Arc<Self>> },
-}
-
-/// What one item holds of the node's QoS 0 budget.
-#[derive(Debug)]
-struct Parts {
-    _item: Charge,
-    _message: Option<Arc<MessagePart>>,
 }
 
 /// The queue of outgoing packets and close requests for one connection, in Raft log order.
@@ -161,6 +125,8 @@ pub struct ConnectionView<'a> {
 struct MailboxItems {
     queue: VecDeque<Waiting>,
     qos0: usize,
+    /// The messages that runs have after their first.
+    joined: usize,
     /// Bytes of memory used by the queued QoS 0 items.
     qos0_bytes: usize,
     tenant: Option<Arc<TenantBacklog>>,
@@ -224,7 +190,7 @@ impl Mailbox {
             address: *address,
             since: *since,
             blocked: self.blocked.load(Ordering::Relaxed),
-            unsent_packets: items.len(),
+            unsent_packets: items.len() + items.joined,
             dropped: items.dropped,
             traffic: self.traffic.read(),
         })
@@ -292,7 +258,7 @@ impl Mailbox {
         reservation: &mut MessageReservation,
         was_empty: impl FnOnce(),
     ) -> PushOutcome {
-        let mut size = item.message().map_or(0, |message| message.size() as usize);
+        let mut size = item.content_bytes();
         let mut items = self.items.lock();
         if items.overflowed {
             return PushOutcome::Overflowed;
@@ -318,17 +284,19 @@ impl Mailbox {
                     Ok(reserved) => parts = Some(reserved),
                     Err(_) if !item.is_live() && items.has_room_to_pass() => {}
                     Err(outcome) => {
-                        items.dropped += 1;
+                        items.dropped += item.packet_count() as u64;
                         return outcome;
                     }
                 }
             }
             items.qos0 += 1;
+            items.joined += item.packet_count() - 1;
             items.qos0_bytes += cost;
         } else if items.len() - items.qos0 >= self.capacity {
             (items.overflowed, items.ends) = (true, 1);
             items.held = None;
             items.returned = 0;
+            items.joined = 0;
             items.queue.clear();
             items.queue.push_back(Waiting {
                 item: MailboxItem::Stop(StopReason::SlowPeer),
@@ -389,6 +357,7 @@ impl Mailbox {
             taken += cost;
             if item.is_qos0() {
                 items.qos0 -= 1;
+                items.joined -= item.packet_count() - 1;
                 items.qos0_bytes -= cost;
             } else {
                 items.kept_bytes = items.kept_bytes.saturating_sub(size);
@@ -456,135 +425,6 @@ impl MailboxItems {
             self.queue.append(&mut held.items);
         }
     }
-}
-
-impl MailboxItem {
-    pub(crate) fn is_end(&self) -> bool {
-        matches!(self, Self::Close(_) | Self::Stop(_))
-    }
-
-    fn is_connack(&self) -> bool {
-        matches!(self, Self::Packet { packet: ServerPacket::ConnAck { .. }, .. })
-    }
-
-    /// Whether live QoS 0 messages must be held after this item. `None` if it changes nothing about that.
-    fn holds_live(&self) -> Option<bool> {
-        match self {
-            Self::Packet { packet: ServerPacket::AwaitsRetained(awaits), .. } => Some(*awaits),
-            _ => self.is_connack().then_some(false),
-        }
-    }
-
-    /// Whether the item is a QoS 0 message that comes straight from its publisher.
-    fn is_live(&self) -> bool {
-        let (Self::Packet { packet, .. } | Self::Stored { packet, .. }) = self else { return false };
-        matches!(packet, ServerPacket::Publish { packet_id: None, is_replayed: false, .. })
-    }
-
-    pub(crate) fn is_returned(&self) -> bool {
-        matches!(self, Self::Packet { packet: ServerPacket::Held(_), .. })
-    }
-
-    pub(crate) fn is_routed(&self) -> bool {
-        matches!(self, Self::Packet { packet: ServerPacket::Routed, .. })
-    }
-
-    pub(crate) fn without_message(self) -> Self {
-        match self {
-            Self::Packet { packet, message: Some(message) } if let Some(handle) = packet.handle() => {
-                Self::Stored { packet, handle, in_memory: Some(Arc::downgrade(&message)) }
-            }
-            other => other,
-        }
-    }
-
-    /// Whether the item is a QoS 0 message, the only kind that may be dropped.
-    fn is_qos0(&self) -> bool {
-        match self {
-            Self::Packet { packet, .. } | Self::Stored { packet, .. } => {
-                matches!(packet, ServerPacket::Publish { packet_id: None, .. })
-            }
-            Self::AwaitRoutes(_) | Self::Close(_) | Self::Stop(_) => false,
-        }
-    }
-
-    pub(crate) fn message(&self) -> Option<&Arc<Message>> {
-        match self {
-            Self::Packet { message, .. } => message.as_ref(),
-            Self::Stored { .. } | Self::AwaitRoutes(_) | Self::Close(_) | Self::Stop(_) => None,
-        }
-    }
-}
-
-impl MessageReservation {
-    /// Reserves memory for a QoS 0 item that would wait behind `items`.
-    fn parts(
-        &mut self,
-        item: &MailboxItem,
-        backlog: &Arc<Qos0Backlog>,
-        items: &MailboxItems,
-    ) -> Result<Parts, PushOutcome> {
-        let (cost, waiting) =
-            (cost(item.message().map_or(0, |message| message.size() as usize)), items.qos0_bytes);
-        let is_paid = self
-            .paid
-            .as_ref()
-            .zip(item.message())
-            .is_some_and(|((paid, _), message)| Arc::ptr_eq(paid, message));
-        if !is_paid {
-            self.of_tenant = None;
-        }
-        let more = match self.of_tenant {
-            None => cost,
-            // The tenant has paid for the message, and the item fits the connection's own allowance.
-            Some(_) if waiting == 0 => 0,
-            Some(_) => size_of::<Waiting>(),
-        };
-        if more > 0 && items.tenant.as_ref().is_some_and(|tenant| !tenant.admits(waiting, cost)) {
-            return Err(PushOutcome::BeyondQuota);
-        }
-        if !backlog.admits(waiting, cost) && !backlog.reserve_admits(items.tenant.as_deref(), waiting, more) {
-            return Err(PushOutcome::Full);
-        }
-        let mut message = self.part(item, backlog);
-        if let Some(tenant) = &items.tenant {
-            if let Some(MessagePart::OfTenant { part, .. }) = self.of_tenant.as_deref() {
-                part.grow(more);
-            }
-            let held = self.of_tenant.get_or_insert_with(|| {
-                Arc::new(MessagePart::OfTenant {
-                    part: TenantPart::new(backlog, tenant, cost),
-                    _of_node: message,
-                })
-            });
-            message = Some(Arc::clone(held));
-        }
-        Ok(Parts { _item: backlog.part(size_of::<Waiting>()), _message: message })
-    }
-
-    /// Returns the memory reservation for the item's message, creating it for the first mailbox and reusing it for the others.
-    fn part(&mut self, item: &MailboxItem, backlog: &Arc<Qos0Backlog>) -> Option<Arc<MessagePart>> {
-        let message = item.message()?;
-        match &self.paid {
-            Some((paid, part)) if Arc::ptr_eq(paid, message) => Some(Arc::clone(part)),
-            _ => {
-                let part = Arc::new(MessagePart::OfNode {
-                    _charge: backlog.part(message_cost(message.size() as usize)),
-                });
-                *self = Self { paid: Some((Arc::clone(message), Arc::clone(&part))), of_tenant: None };
-                Some(part)
-            }
-        }
-    }
-}
-
-/// Returns the bytes of memory used by an item whose message has `size` bytes. `size` is 0 for an item without a message.
-fn cost(size: usize) -> usize {
-    size_of::<Waiting>() + if size > 0 { message_cost(size) } else { 0 }
-}
-
-fn message_cost(size: usize) -> usize {
-    size_of::<Message>() + BLOCKS + size
 }
 
 #[cfg(test)]

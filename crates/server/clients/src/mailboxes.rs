@@ -175,7 +175,7 @@ impl Mailboxes {
             let mut push = |item| {
                 let outcome = mailbox
                     .push_without_waking(item, self.qos0_budget(), &mut reservation, || filled.push(mailbox));
-                self.count_drop_or_overflow(outcome);
+                self.count_drop_or_overflow(outcome, 1);
             };
             if let MailboxItem::Packet { packet, .. } = &item {
                 if matches!(packet, ServerPacket::ConnAck { .. }) {
@@ -195,16 +195,15 @@ impl Mailboxes {
     }
 
     fn push(&self, mailbox: &Mailbox, item: MailboxItem, reservation: &mut MessageReservation) {
-        self.count_drop_or_overflow(mailbox.push(item, self.qos0_budget(), reservation));
+        let packets = item.packet_count() as u64;
+        self.count_drop_or_overflow(mailbox.push(item, self.qos0_budget(), reservation), packets);
     }
 
-    fn count_drop_or_overflow(&self, outcome: PushOutcome) {
+    fn count_drop_or_overflow(&self, outcome: PushOutcome, packets: u64) {
         match outcome {
             PushOutcome::Kept => {}
-            PushOutcome::BeyondQuota => self.metrics.dropped(MessageDropped::TenantQuota),
-            PushOutcome::Full => {
-                self.metrics.dropped(MessageDropped::MailboxFull);
-            }
+            PushOutcome::BeyondQuota => self.metrics.dropped_many(MessageDropped::TenantQuota, packets),
+            PushOutcome::Full => self.metrics.dropped_many(MessageDropped::MailboxFull, packets),
             PushOutcome::Overflowed => {
                 self.metrics.mailbox_overflows.inc();
             }

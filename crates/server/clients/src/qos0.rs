@@ -12,16 +12,16 @@
 //! connection and the moment this node applies the disconnect.
 
 mod members;
+mod receivers;
+pub(crate) mod run;
 
 use std::cell::RefCell;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::RwLock;
-use quartet_broker::{
-    ConnectionId, Message, MessageHandle, NodeId, Origin, Routes, ServerPacket, SessionSlot,
-};
+use quartet_broker::{Label, Message, MessageHandle, Origin, Routes, ServerPacket, SessionSlot};
 use quartet_packet::{QoS, sparkplug};
-use quartet_replica::{ChosenConsumer, QoS0Message, QoS0Publisher, Replica, SentQoS0};
+use quartet_replica::{QoS0Messages, QoS0Publisher, Replica, SentQoS0};
 use tokio::sync::watch;
 
 use crate::mailbox::{Mailbox, MailboxItem};
@@ -29,6 +29,8 @@ use crate::mailboxes::Mailboxes;
 use members::MemberRights;
 use quartet_edge::limits::memory::MemoryMark;
 use quartet_metrics::{MessageDropped, Metrics};
+use receivers::Receivers;
+use run::{MAX_RUN_BYTES, Run, bytes_in_run};
 
 /// Sends QoS 0 messages to the connections of this node, and to other nodes.
 #[derive(Debug)]
@@ -53,26 +55,13 @@ impl std::fmt::Debug for RunningReplica {
     }
 }
 
-#[derive(Debug, Default)]
-struct Receivers {
-    /// The local subscribers: each connection's serial number, with its subscription identifiers.
-    here: Vec<(u64, Vec<u32>)>,
-    /// Other nodes, with the chosen consumers of shared subscriptions there. There are few, so a list is faster than a map.
-    nodes: Vec<(NodeId, Vec<ChosenConsumer>)>,
-}
-
-impl Receivers {
-    /// The chosen consumers on `node`. This adds the node to those that get the message.
-    fn get_or_insert_node(&mut self, node: NodeId) -> &mut Vec<ChosenConsumer> {
-        let index = match self.nodes.iter().position(|(found, _)| *found == node) {
-            Some(index) => index,
-            None => {
-                self.nodes.push((node, Vec::new()));
-                self.nodes.len() - 1
-            }
-        };
-        &mut self.nodes[index].1
-    }
+/// The local connection whose messages are routed.
+pub(crate) struct Sender<'a> {
+    pub(crate) session: SessionSlot,
+    pub(crate) serial: u64,
+    pub(crate) mailbox: &'a Mailbox,
+    pub(crate) has_will: bool,
+    pub(crate) sent: &'a mut SentQoS0,
 }
 
 impl Qos0Router {
@@ -92,152 +81,193 @@ impl Qos0Router {
         });
     }
 
-    /// Routes a QoS 0 message from the local connection that has `serial` and `mailbox`. Gives the message back if it must go through the
-    /// Raft log instead.
-    pub(crate) fn route_unless_log_needed(
-        &self,
-        session: SessionSlot,
-        serial: u64,
-        mailbox: &Mailbox,
-        has_will: bool,
-        sent: &mut SentQoS0,
-        message: Message,
-    ) -> Option<Message> {
-        // Drop the message under severe memory pressure, unless it may be a Sparkplug birth: later data would then be decoded with outdated
-        // metric names.
-        if self.memory.is_far_above() && !sparkplug::may_be_birth(&message.topic) {
-            self.metrics.dropped(MessageDropped::Memory);
-            return None;
-        }
-        let RunningReplica { replica, routes, origin, members } = self.running.get()?;
-        let own = (*origin.borrow())?;
-        let routed_at = replica.applied();
-        let mut has_learned = false;
-        let receivers = loop {
+    /// Routes the QoS 0 messages of a local connection, up to the first that must go through the Raft log. Returns how many it has routed.
+    pub(crate) fn route_until_log_needed(&self, sender: Sender<'_>, messages: &[Message]) -> usize {
+        let Some(running) = self.running.get() else { return messages.len() };
+        let Some(own) = *running.origin.borrow() else { return messages.len() };
+        let Sender { session, serial, mailbox, has_will, sent } = sender;
+        let routed_at = running.replica.applied();
+        let find = |message: &Message, receivers: &mut Receivers| {
+            // Drop the message under severe memory pressure, unless it may be a Sparkplug birth: later data would then be decoded with
+            // outdated metric names.
+            if self.memory.is_far_above() && !sparkplug::may_be_birth(&message.topic) {
+                return Way::Dropped;
+            }
+            running.find_receivers(own, serial, session, message, receivers)
+        };
+        self.send_in_runs(messages, find, |run, receivers| {
+            // `after` is the log entry of the publisher's CONNECT (which may have published a will) or of a later command. Peers hold
+            // these messages back until they have applied that entry.
+            let after = self.mailboxes.wait_for_last_entry_delivery(mailbox);
+            for (node, chosen) in &receivers.nodes {
+                running.replica.send_qos0(
+                    *node,
+                    run,
+                    chosen,
+                    QoS0Publisher { serial, after, has_will, routed_at },
+                    sent,
+                );
+            }
+            self.deliver_locally(run, &receivers.here);
+        })
+    }
+
+    /// Delivers messages from another node to the connections of this one.
+    pub(crate) fn deliver_from_peer(&self, received: &QoS0Messages) {
+        let Some(RunningReplica { replica, routes, origin, .. }) = self.running.get() else { return };
+        let Some(own) = *origin.borrow() else { return };
+        let find = |message: &Message, receivers: &mut Receivers| {
+            if self.memory.is_far_above() {
+                return Way::Dropped;
+            }
             let routes = routes.read();
+            let was_elsewhere = replica.test_for_departures_after(received.routed_at);
+            routes.route(&message.topic, None, |session, merged, connection| {
+                if connection.origin() == own && !was_elsewhere(session) {
+                    receivers.here.push((connection.serial, merged.subscription_identifiers));
+                }
+            });
+            for consumer in &received.chosen {
+                receivers.add_local_consumer(own, *consumer);
+            }
+            Way::Direct
+        };
+        self.send_in_runs(&received.messages, find, |run, receivers| {
+            self.deliver_locally(run, &receivers.here)
+        });
+    }
+
+    /// Calls `send` for each run of messages that have the same receivers. Returns the number of messages before the first that needs the
+    /// log. All have arrived before the first is looked up, so one lookup holds for the following ones with its topic.
+    fn send_in_runs(
+        &self,
+        messages: &[Message],
+        find: impl Fn(&Message, &mut Receivers) -> Way,
+        mut send: impl FnMut(&[Message], &Receivers),
+    ) -> usize {
+        let mut send_if_any = |run: &[Message], receivers: &Receivers| {
+            if !run.is_empty() {
+                send(run, receivers);
+            }
+        };
+        // The run so far is `messages[start..index]`.
+        let mut start = 0;
+        let mut bytes = 0;
+        let mut receivers = Receivers::default();
+        let mut found = Receivers::default();
+        for (index, message) in messages.iter().enumerate() {
+            bytes += bytes_in_run(message);
+            let may_join = start < index && bytes <= MAX_RUN_BYTES;
+            if may_join && !receivers.has_consumer && message.topic == messages[index - 1].topic {
+                continue;
+            }
+            found.clear();
+            let way = find(message, &mut found);
+            if may_join && way == Way::Direct && found == receivers {
+                continue;
+            }
+            send_if_any(&messages[start..index], &receivers);
+            match way {
+                Way::Direct => {
+                    start = index;
+                    bytes = bytes_in_run(message);
+                    std::mem::swap(&mut receivers, &mut found);
+                }
+                Way::Dropped => {
+                    start = index + 1;
+                    self.metrics.dropped(MessageDropped::Memory);
+                }
+                Way::Log => return index,
+            }
+        }
+        send_if_any(&messages[start..], &receivers);
+        messages.len()
+    }
+
+    fn deliver_locally(&self, messages: &[Message], here: &[(u64, Vec<u32>)]) {
+        if here.is_empty() {
+            return;
+        }
+        if let [message] = messages {
+            let message = Arc::new(run::copy_alone(message));
+            self.mailboxes.send(here.iter().map(|(serial, identifiers)| {
+                let packet = live_packet(&message, identifiers);
+                (*serial, MailboxItem::Packet { packet, message: Some(Arc::clone(&message)) })
+            }));
+        } else {
+            let run = Arc::new(Run::copy_of(messages));
+            self.mailboxes.send(here.iter().map(|(serial, identifiers)| {
+                (
+                    *serial,
+                    MailboxItem::Run { run: Arc::clone(&run), subscription_identifiers: identifiers.clone() },
+                )
+            }));
+        }
+    }
+}
+
+/// What becomes of a message.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Way {
+    Direct,
+    Log,
+    /// The node is short of memory.
+    Dropped,
+}
+
+impl RunningReplica {
+    /// Fills `receivers` for a message of the local connection `serial`, unless it needs the log.
+    fn find_receivers(
+        &self,
+        own: Origin,
+        serial: u64,
+        session: SessionSlot,
+        message: &Message,
+        receivers: &mut Receivers,
+    ) -> Way {
+        let mut has_learned = false;
+        loop {
+            let routes = self.routes.read();
             // The connection may have lost its session without knowing it yet. In that case use the Raft log, which rejects messages from a
             // former owner.
             let is_owner =
                 routes.owner(session).is_some_and(|owner| owner.serial == serial && owner.origin() == own);
             if !is_owner || routes.needs_log(&message.topic, Some(session)) {
-                return Some(message);
+                return Way::Log;
             }
-            let mut receivers = find_non_shared_subscribers(&routes, own, session, &message);
+            receivers.add_subscribers(&routes, own, session, message);
             let unknown = RefCell::new(Vec::new());
             let may_receive = |member| {
-                members.may_receive(member, &message.topic).unwrap_or_else(|| {
+                self.members.may_receive(member, &message.topic).unwrap_or_else(|| {
                     unknown.borrow_mut().push(member);
                     false
                 })
             };
-            choose_shared_consumers(&routes, own, &message, may_receive, &mut receivers);
+            receivers.choose_consumers(&routes, own, message, may_receive);
             if unknown.borrow().is_empty() || has_learned {
-                break receivers;
+                return Way::Direct;
             }
             // The rights of some consumers are not known here yet. Read them from the state, and choose once more.
             drop(routes);
-            members.learn(unknown.take(), replica);
+            self.members.learn(unknown.take(), &self.replica);
             has_learned = true;
-        };
-        // `after` is the log entry of the publisher's CONNECT (which may have published a will) or of a later command. Peers hold this
-        // message back until they have applied that entry.
-        let publisher = QoS0Publisher {
-            serial,
-            after: self.mailboxes.wait_for_last_entry_delivery(mailbox),
-            has_will,
-            routed_at,
-        };
-        for (node, chosen) in receivers.nodes {
-            replica.send_qos0(node, &message, &chosen, publisher, sent);
+            receivers.clear();
         }
-        self.deliver_locally(receivers.here, message);
-        None
-    }
-
-    /// Delivers a message from another node to the connections of this one.
-    pub(crate) fn deliver_from_peer(&self, received: QoS0Message) {
-        let QoS0Message { message, chosen, routed_at } = received;
-        if self.memory.is_far_above() {
-            self.metrics.dropped(MessageDropped::Memory);
-            return;
-        }
-        let Some(RunningReplica { replica, routes, origin, .. }) = self.running.get() else { return };
-        let Some(own) = *origin.borrow() else { return };
-        let mut here = Vec::new();
-        let routes = routes.read();
-        let was_elsewhere = replica.test_for_departures_after(routed_at);
-        routes.route(&message.topic, None, |session, merged, connection| {
-            if connection.origin() == own && !was_elsewhere(session) {
-                here.push((connection.serial, merged.subscription_identifiers));
-            }
-        });
-        drop(was_elsewhere);
-        drop(routes);
-        for consumer in chosen {
-            if consumer.boot == own.boot {
-                here.push((consumer.serial, consumer.identifier.iter().map(|id| id.get()).collect()));
-            }
-        }
-        self.deliver_locally(here, message);
-    }
-
-    fn deliver_locally(&self, here: Vec<(u64, Vec<u32>)>, message: Message) {
-        if here.is_empty() {
-            return;
-        }
-        let message = Arc::new(message);
-        let items = here.into_iter().map(|(serial, subscription_identifiers)| {
-            let packet = ServerPacket::Publish {
-                size: message.size(),
-                label: quartet_broker::Label::None,
-                handle: MessageHandle(0),
-                packet_id: None,
-                qos: QoS::AtMostOnce,
-                dup: false,
-                retain: false,
-                message_expiry: message.message_expiry,
-                subscription_identifiers,
-                is_replayed: false,
-            };
-            (serial, MailboxItem::Packet { packet, message: Some(Arc::clone(&message)) })
-        });
-        self.mailboxes.send(items);
     }
 }
 
-/// Finds the subscribers of a message, apart from shared subscriptions: the local connections, and the other nodes that have any.
-fn find_non_shared_subscribers(
-    routes: &Routes,
-    own: Origin,
-    publisher: SessionSlot,
-    message: &Message,
-) -> Receivers {
-    let mut receivers = Receivers::default();
-    routes.route(&message.topic, Some(publisher), |_, merged, connection: ConnectionId| {
-        if connection.node != own.node {
-            receivers.get_or_insert_node(connection.node);
-        } else if connection.boot == own.boot {
-            receivers.here.push((connection.serial, merged.subscription_identifiers));
-        }
-    });
-    receivers
-}
-
-/// Adds the chosen consumer of each shared subscription.
-fn choose_shared_consumers(
-    routes: &Routes,
-    own: Origin,
-    message: &Message,
-    may_receive: impl Fn(ConnectionId) -> bool,
-    receivers: &mut Receivers,
-) {
-    routes.share(message, may_receive, |connection, identifier| {
-        if connection.node != own.node {
-            let ConnectionId { node, boot, serial } = connection;
-            receivers.get_or_insert_node(node).push(ChosenConsumer { boot, serial, identifier });
-        } else if connection.boot == own.boot {
-            let identifiers = identifier.iter().map(|id| id.get()).collect();
-            receivers.here.push((connection.serial, identifiers));
-        }
-    });
+/// The PUBLISH for a message that has bypassed the log.
+pub(crate) fn live_packet(message: &Message, subscription_identifiers: &[u32]) -> ServerPacket {
+    ServerPacket::Publish {
+        size: message.size(),
+        label: Label::None,
+        handle: MessageHandle(0),
+        packet_id: None,
+        qos: QoS::AtMostOnce,
+        dup: false,
+        retain: false,
+        message_expiry: message.message_expiry,
+        subscription_identifiers: subscription_identifiers.to_vec(),
+        is_replayed: false,
+    }
 }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use futures::future::BoxFuture;
 use quartet_broker::LogIndex;
 use quartet_connection::StopReason;
-use quartet_replica::{CloseAllReason, ConnectionEffect, DeliveryContent, QoS0Message, Sink};
+use quartet_replica::{CloseAllReason, ConnectionEffect, DeliveryContent, QoS0Messages, Sink};
 
 use crate::mailbox::MailboxItem;
 use crate::mailboxes::Mailboxes;
@@ -70,9 +70,9 @@ impl Sink for ReplicaSink {
         });
     }
 
-    fn qos0(&self, messages: Vec<QoS0Message>) {
-        for message in messages {
-            self.qos0.deliver_from_peer(message);
+    fn qos0(&self, received: Vec<QoS0Messages>) {
+        for messages in received {
+            self.qos0.deliver_from_peer(&messages);
         }
     }
 }

@@ -343,7 +343,12 @@ impl Metrics {
         if reason == MessageDropped::PropertiesTooLarge {
             self.limit_reached("maximum_properties_size");
         }
-        self.messages_dropped.get_or_create(&OfDrop { reason }).inc();
+        self.dropped_many(reason, 1);
+    }
+
+    /// Counts messages that were dropped together.
+    pub fn dropped_many(&self, reason: MessageDropped, count: u64) {
+        self.messages_dropped.get_or_create(&OfDrop { reason }).inc_by(count);
     }
 
     /// Counts denials by the ACL.

@@ -24,7 +24,7 @@ use quartet_packet::{
     PacketId, PublishProperties, QoS, ReasonCode, SubscriptionOptions, Topic, TopicFilter, Utf8String,
     Version,
 };
-use quartet_replica::{CloseAllReason, Config, ConnectionEffect, QoS0Message, Replica, Seed, Sink};
+use quartet_replica::{CloseAllReason, Config, ConnectionEffect, QoS0Messages, Replica, Seed, Sink};
 use tokio::sync::mpsc;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
@@ -43,7 +43,7 @@ impl Sink for ToDriver {
         println!("all closed: {why:?}");
     }
 
-    fn qos0(&self, _: Vec<QoS0Message>) {}
+    fn qos0(&self, _: Vec<QoS0Messages>) {}
 }
 
 /// One node and its simulated connections.

@@ -78,7 +78,7 @@ pub use replica::Replica;
 pub use replica::access::AccessLoad;
 pub use replica::backup::{Backup, BackupChunk};
 pub use service::{PeerService, PeerServiceServer};
-pub use sink::{ChosenConsumer, QoS0Message, Sink};
+pub use sink::{ChosenConsumer, QoS0Messages, Sink};
 pub use state::connection_event::{ConnectionAction, ConnectionEvent};
 pub use status::{Advice, BacklogFiles, MemberStatus, ReplicaSizes, ReplicaTimes, Role, Status};
 pub use tick::{tick, wall_clock};

@@ -116,6 +116,12 @@ impl Replica {
         self.lifetime.runtime().clone()
     }
 
+    /// How long applying entries has taken so far.
+    #[must_use]
+    pub fn apply_time(&self) -> std::time::Duration {
+        self.parts.counters.apply_times.read().sum
+    }
+
     /// The runtime of the connections to peers, which is Raft's on a small machine. The gRPC server for peers belongs here: on the runtime
     /// of the clients, many clients would delay heartbeats. Do not run anything slow on it.
     #[must_use]

@@ -7,13 +7,13 @@ use quartet_broker::{Boot, LogIndex, Message};
 use quartet_replica_core::CloseAllReason;
 use quartet_replica_core::apply::ConnectionEffect;
 
-/// A QoS 0 message that is sent between nodes.
+/// Consecutive QoS 0 messages from another node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct QoS0Message {
-    /// The published message.
-    pub message: Message,
+pub struct QoS0Messages {
+    /// They may point into a much larger buffer, so copy those that are kept.
+    pub messages: Vec<Message>,
     /// The connections that the publisher's node has chosen here, one for each shared subscription. If each node chose by itself, each
-    /// would deliver the message to one of its own clients.
+    /// would deliver a message to one of its own clients.
     pub chosen: Vec<ChosenConsumer>,
     /// The last entry that the publisher's node had applied, for [`crate::Replica::test_for_departures_after`].
     pub routed_at: LogIndex,
@@ -51,7 +51,7 @@ pub trait Sink: Send + Sync + 'static {
 
     /// Delivers QoS 0 messages from a peer. Match them with [`Replica::routes`](crate::Replica::routes) and send them to connections of
     /// this node only. For shared subscriptions, send them to the consumers that the peer has chosen.
-    fn qos0(&self, messages: Vec<QoS0Message>);
+    fn qos0(&self, messages: Vec<QoS0Messages>);
 }
 
 /// A sink that discards all effects, for tests without clients.
@@ -62,5 +62,5 @@ pub(crate) struct NoClients;
 impl Sink for NoClients {
     fn perform(&self, _: LogIndex, _: Vec<ConnectionEffect>) {}
     fn close_all(&self, _: CloseAllReason) {}
-    fn qos0(&self, _: Vec<QoS0Message>) {}
+    fn qos0(&self, _: Vec<QoS0Messages>) {}
 }

@@ -322,9 +322,9 @@ impl JudgedConnection {
                     self.owed.extend(answers_to(&command));
                     self.propose(command);
                 }
-                Output::Route { session, message } => {
+                Output::Route { session, messages } => {
                     assert!(self.owned && session == SESSION);
-                    assert!(receivers_take(&message), "routed, although clients close at it");
+                    assert!(messages.iter().all(receivers_take), "routed, although clients close at it");
                 }
                 Output::Authenticate(_) | Output::Identify(_) => {
                     assert!(!std::mem::replace(&mut self.asked, true), "asked again before the answer");

@@ -37,14 +37,14 @@ use crate::values::publish::{Publish, PublishVerdict};
 use crate::values::receiver::SessionSlot;
 
 impl Publish {
-    pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
+    pub(crate) fn apply(mut self, broker: &mut Broker, effects: &mut Effects) {
         if !broker.check_owner(self.connection, self.session) {
             return;
         }
         self.note_stale_alias(broker);
         let keyed = self.hash_key(broker);
-        if let Some(GoesOn { publish, room }) = self.hold_if_no_room(keyed, broker, effects) {
-            publish.answer_and_deliver(keyed, room, broker, effects);
+        if let Some(GoesOn { room }) = self.hold_if_no_room(keyed, broker, effects) {
+            self.answer_and_deliver(keyed, room, broker, effects);
         }
     }
 
@@ -112,6 +112,7 @@ impl Publish {
     }
 
     /// Decides what becomes of a new message, and uses up its idempotency key.
+    #[inline]
     fn check_key_and_pass_gate(
         mut self,
         keyed: Option<Keyed>,

@@ -4,6 +4,7 @@
 
 use alloc::borrow::Cow;
 use alloc::sync::Arc;
+use core::borrow::Borrow;
 
 use quartet_acl::{AccessList, Subject};
 use quartet_packet::Topic;
@@ -21,19 +22,25 @@ use crate::values::tenant::namespace::Namespace;
 
 /// A message that its receiver is allowed to read, as checked by [`AccessState::authorize_delivery`]. Connections send only this type, so
 /// none can skip the check.
-#[derive(Clone, Debug)]
-pub struct Cleared(Arc<Message>);
+#[derive(Clone, Copy, Debug)]
+pub struct Cleared<M = Arc<Message>>(M);
 
-impl Cleared {
+impl<M: Borrow<Message>> Cleared<M> {
+    /// The same proof, for a call that does not keep the message.
+    #[must_use]
+    pub fn borrowed(&self) -> Cleared<&Message> {
+        Cleared(self.message())
+    }
+
     /// The message that the client may read.
     #[must_use]
     pub fn message(&self) -> &Message {
-        &self.0
+        self.0.borrow()
     }
 
     /// Unwraps the message, so that a link can forward it.
     #[must_use]
-    pub fn into_message(self) -> Arc<Message> {
+    pub fn into_message(self) -> M {
         self.0
     }
 
@@ -42,8 +49,8 @@ impl Cleared {
     #[inline]
     pub fn topic_in(&self, namespace: Option<Namespace<'_>>) -> Option<Cow<'_, Topic>> {
         match namespace {
-            None => Some(Cow::Borrowed(&self.0.topic)),
-            Some(namespace) => namespace.seen_topic(&self.0.topic).map(Cow::Owned),
+            None => Some(Cow::Borrowed(&self.message().topic)),
+            Some(namespace) => namespace.seen_topic(&self.message().topic).map(Cow::Owned),
         }
     }
 }
@@ -65,21 +72,22 @@ impl AccessState {
     ///
     /// # Errors
     /// Returns whether the ACL or the client's token denies the message. The ACL is checked first.
-    pub fn authorize_delivery<'a>(
+    pub fn authorize_delivery<'a, M: Borrow<Message>>(
         &self,
         packet: &ServerPacket,
-        message: Arc<Message>,
+        held: M,
         grants: &AccessList,
         subject: impl FnOnce() -> Subject<'a>,
-    ) -> Result<Cleared, DeniedBy> {
+    ) -> Result<Cleared<M>, DeniedBy> {
         if !self.list.restricts(false) && !grants.is_loaded() {
-            return Ok(Cleared(message));
+            return Ok(Cleared(held));
         }
-        let birth = Certificate::original(&message);
+        let message = held.borrow();
+        let birth = Certificate::original(message);
         let is_acl_checked = birth.is_none()
             && matches!(packet, ServerPacket::Publish { handle, label: Label::None, .. } if !self.needs_check(*handle));
         if is_acl_checked && !grants.is_loaded() || message.is_lost() || is_notice(&message.topic) {
-            return Ok(Cleared(message));
+            return Ok(Cleared(held));
         }
         let subject = subject();
         let denies = |list: &AccessList| {
@@ -92,7 +100,7 @@ impl AccessState {
         if !is_acl_checked && denies(&self.list) {
             return Err(DeniedBy::Acl);
         }
-        if denies(grants) { Err(DeniedBy::Grants) } else { Ok(Cleared(message)) }
+        if denies(grants) { Err(DeniedBy::Grants) } else { Ok(Cleared(held)) }
     }
 }
 

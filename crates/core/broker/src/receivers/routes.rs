@@ -259,6 +259,7 @@ impl Routes {
 
     /// The connection that owns the session, if any.
     #[must_use]
+    #[inline]
     pub fn owner(&self, session: SessionSlot) -> Option<ConnectionId> {
         self.owner_above(session, 0)
     }

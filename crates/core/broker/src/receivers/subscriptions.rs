@@ -22,6 +22,7 @@ mod subscribers;
 
 use alloc::vec::Vec;
 use core::hash::Hasher;
+use core::num::NonZeroU32;
 
 use hashbrown::HashTable;
 use quartet_packet::{QoS, Topic, TopicFilter};
@@ -48,9 +49,17 @@ struct TrieNode {
     level: Level,
     /// The number of children other than `+`. They are looked up in the hash table `Subscriptions::named`.
     named: u32,
-    /// The child for `+`.
-    plus: Option<NodeIndex>,
+    /// The XOR of their indexes. That is the index of an only child, which is thus found without a hash.
+    named_xor: u32,
+    /// The child for `+`. The root is nobody's child, so the index is not 0.
+    plus: Option<NonZeroU32>,
     subscribers: NodeSubscribers,
+}
+
+impl TrieNode {
+    fn plus_child(&self) -> Option<NodeIndex> {
+        self.plus.map(|index| NodeIndex(index.get()))
+    }
 }
 
 /// The subscriptions of all sessions, as a trie of their topic filters.
@@ -240,12 +249,10 @@ impl Subscriptions {
                 node.subscribers.visit(false, &mut visit);
                 continue;
             };
-            if let (Some(plus), true) = (node.plus, wild) {
+            if wild && let Some(plus) = node.plus_child() {
                 open.push((plus, depth + 1));
             }
-            if node.named > 0
-                && let Some(child) = self.named_child(node_index, level)
-            {
+            if let Some(child) = self.named_child(node_index, level) {
                 open.push((child, depth + 1));
             }
         }
@@ -300,13 +307,17 @@ impl Subscriptions {
     }
 
     fn child(&self, parent: NodeIndex, level: &[u8]) -> Option<NodeIndex> {
-        if level == b"+" { self.node(parent).plus } else { self.named_child(parent, level) }
+        if level == b"+" { self.node(parent).plus_child() } else { self.named_child(parent, level) }
     }
 
     fn named_child(&self, parent: NodeIndex, level: &[u8]) -> Option<NodeIndex> {
-        let hash = hash(self.seed, parent, level);
-        let found = self.named.find(hash, |node_index| is_child_at(&self.nodes, *node_index, parent, level));
-        found.copied()
+        let is_it = |node_index: &NodeIndex| is_child_at(&self.nodes, *node_index, parent, level);
+        let node = self.node(parent);
+        match node.named {
+            0 => None,
+            1 => Some(NodeIndex(node.named_xor)).filter(is_it),
+            _ => self.named.find(hash(self.seed, parent, level), is_it).copied(),
+        }
     }
 
     fn add_child(&mut self, parent: NodeIndex, level: &[u8]) -> NodeIndex {
@@ -324,10 +335,11 @@ impl Subscriptions {
             }
         };
         if plus {
-            self.node_mut(parent).plus = Some(node_index);
+            self.node_mut(parent).plus = NonZeroU32::new(node_index.0);
             return node_index;
         }
         self.node_mut(parent).named += 1;
+        self.node_mut(parent).named_xor ^= node_index.0;
         let (seed, nodes) = (self.seed, &self.nodes);
         let rehash = |node_index: &NodeIndex| {
             let TrieNode { parent, level, .. } = &nodes[index(*node_index)];
@@ -356,6 +368,7 @@ impl Subscriptions {
                         Err(_) => found_all = false,
                     }
                     self.node_mut(parent).named -= 1;
+                    self.node_mut(parent).named_xor ^= node_index.0;
                 }
             }
             self.free.push(node_index);
@@ -366,7 +379,14 @@ impl Subscriptions {
 }
 
 fn node(parent: NodeIndex, level: &[u8]) -> TrieNode {
-    TrieNode { parent, level: Level::new(level), named: 0, plus: None, subscribers: NodeSubscribers::None }
+    TrieNode {
+        parent,
+        level: Level::new(level),
+        named: 0,
+        named_xor: 0,
+        plus: None,
+        subscribers: NodeSubscribers::None,
+    }
 }
 
 /// Splits a filter into its levels, without a `$share/NAME/` prefix or a final `#`. The bool is true if the filter ends in `#`.

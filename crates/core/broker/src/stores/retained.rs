@@ -21,6 +21,7 @@
 pub(crate) mod lookup;
 mod tenants;
 
+use alloc::collections::btree_map::Entry;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -221,6 +222,20 @@ impl RetainedMessages {
         if is_system(topic.as_bytes(), b'/') {
             return None;
         }
+        // What fits beside the topic's present message also fits in its place. So only a full store has to look that up.
+        self.exceeded_limit_replacing(None, topic, size, user, others, settings)?;
+        self.exceeded_limit_replacing(self.get(topic), topic, size, user, others, settings)
+    }
+
+    fn exceeded_limit_replacing(
+        &self,
+        old: Option<&RetainedMessage>,
+        topic: &Topic,
+        size: u32,
+        user: u64,
+        others: Amount,
+        settings: &Settings,
+    ) -> Option<Limit> {
         let size = u64::from(size);
         let fits =
             |replaced: Option<&RetainedMessage>, (count, bytes): (u64, u64), (max, max_bytes): (u32, u64)| {
@@ -229,7 +244,6 @@ impl RetainedMessages {
                 let bytes_fit = bytes - replaced.unwrap_or(0) + size + others.bytes <= max_bytes;
                 count_fits && (bytes_fit || replaced.is_some_and(|replaced| size <= replaced))
             };
-        let old = self.get(topic);
         if let Some(Account { used, quota }) = self.tenants.account_of(topic)
             && !fits(
                 old,
@@ -259,15 +273,14 @@ impl RetainedMessages {
 
     /// Sets a topic's message; returns the previous one.
     pub(crate) fn set(&mut self, topic: &Topic, retained: RetainedMessage) -> Option<MessageHandle> {
-        let wanted = key(topic);
-        let (key, replaced) = match self.take(&wanted) {
-            Some((key, handle)) => (key, Some(handle)),
-            None => {
-                let key = Key::from(wanted);
-                self.by_last_level.insert((last_level_hash(&key, SEPARATOR), Arc::clone(&key)));
-                (key, None)
-            }
+        let (key, replaced) = match self.by_topic.entry(key(topic)) {
+            Entry::Occupied(mut entry) => (Arc::clone(entry.key()), Some(entry.insert(retained.clone()))),
+            Entry::Vacant(entry) => (Arc::clone(entry.insert_entry(retained.clone()).key()), None),
         };
+        match &replaced {
+            Some(old) => self.subtract(&key, old),
+            None => _ = self.by_last_level.insert((last_level_hash(&key, SEPARATOR), Arc::clone(&key))),
+        }
         self.digest ^= retained.digest_part(&key);
         match is_system(&key, SEPARATOR) {
             true => {
@@ -281,9 +294,8 @@ impl RetainedMessages {
         if let Some(at) = retained.expires_at {
             self.deadlines.insert((at, Arc::clone(&key)));
         }
-        self.changed.insert(Arc::clone(&key), Some(retained.clone()));
-        self.by_topic.insert(key, retained);
-        replaced
+        self.changed.insert(key, Some(retained));
+        replaced.map(|old| old.handle)
     }
 
     /// Restores a message from its stored row. Returns false if the topic already had a message.
@@ -333,18 +345,18 @@ impl RetainedMessages {
     }
 
     fn remove_key(&mut self, key: &[u8]) -> Option<MessageHandle> {
-        let (key, handle) = self.take(key)?;
+        let (key, old) = self.by_topic.remove_entry(key)?;
+        self.subtract(&key, &old);
+        self.changed.insert(Arc::clone(&key), None);
         let indexed = self.by_last_level.remove(&(last_level_hash(&key, SEPARATOR), key));
         self.faults.require(indexed, FaultKind::Index);
-        Some(handle)
+        Some(old.handle)
     }
 
-    /// Removes a message from the map, the totals and the expiry index. Its topic stays in the search index `by_last_level`, because the
-    /// caller may be about to replace the message.
-    fn take(&mut self, key: &[u8]) -> Option<(Key, MessageHandle)> {
-        let (key, old) = self.by_topic.remove_entry(key)?;
-        self.digest ^= old.digest_part(&key);
-        match is_system(&key, SEPARATOR) {
+    /// Takes a message that has left the map out of the totals and the expiry index.
+    fn subtract(&mut self, key: &Key, old: &RetainedMessage) {
+        self.digest ^= old.digest_part(key);
+        match is_system(key, SEPARATOR) {
             true => {
                 self.system -= 1;
                 self.system_bytes -= u64::from(old.size);
@@ -352,17 +364,15 @@ impl RetainedMessages {
             false => self.bytes -= u64::from(old.size),
         }
         self.users.update(old.user, old.usage(), UserUsage::default());
-        self.tenants.update(&key, old.amount(), Amount::default());
-        self.changed.insert(Arc::clone(&key), None);
+        self.tenants.update(key, old.amount(), Amount::default());
         if let Some(at) = old.expires_at {
-            let indexed = self.deadlines.remove(&(at, Arc::clone(&key)));
+            let indexed = self.deadlines.remove(&(at, Arc::clone(key)));
             self.faults.require(indexed, FaultKind::Index);
         }
-        Some((key, old.handle))
     }
 
     pub(crate) fn get(&self, topic: &Topic) -> Option<&RetainedMessage> {
-        self.by_topic.get(key(topic).as_slice())
+        self.by_topic.get(&key(topic))
     }
 
     /// When the first message expires.
@@ -455,25 +465,28 @@ fn last_level_hash(text: &[u8], separator: u8) -> u64 {
     DigestHasher::new(DigestKind::Retained).bytes(level).finish()
 }
 
-fn key(topic: &Topic) -> Vec<u8> {
+fn key(topic: &Topic) -> Key {
     let bytes = topic.as_bytes().iter();
     bytes.map(|byte| if *byte == b'/' { SEPARATOR } else { *byte }).collect()
 }
 
 /// Whether a search that continues at `from` has still to reach this topic.
 pub(crate) fn is_ahead(topic: &Topic, from: &[u8]) -> bool {
-    key(topic).as_slice() >= from
+    *key(topic) >= *from
 }
 
 fn topic(key: &[u8]) -> Topic {
-    let bytes: Vec<u8> = key.iter().map(|byte| if *byte == SEPARATOR { b'/' } else { *byte }).collect();
-    Topic::from_bytes(Bytes::from(bytes)).expect("keys are made of topics")
+    Topic::from_bytes(Bytes::from(with_slashes(key))).expect("keys are made of topics")
+}
+
+fn with_slashes(key: &[u8]) -> Vec<u8> {
+    key.iter().map(|byte| if *byte == SEPARATOR { b'/' } else { *byte }).collect()
 }
 
 /// Converts the point at which a search for retained topics continues to text, for paged listings. [`position`] is the inverse.
 pub(crate) fn position_text(position: &[u8]) -> String {
-    // The lossy conversion is exact here: the bytes consist of whole topic levels, so they are valid UTF-8.
-    String::from_utf8_lossy(position).replace(char::from(SEPARATOR), "/")
+    // The bytes consist of whole topic levels, so they are valid UTF-8.
+    String::from_utf8(with_slashes(position)).unwrap_or_default()
 }
 
 /// Converts the continuation text of a paged listing to the map key at which the search for retained topics resumes. Any text is valid.

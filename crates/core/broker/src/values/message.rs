@@ -99,6 +99,7 @@ impl Message {
 
     /// The size that counts towards queue limits: the bytes of topic, properties and payload, plus unusually long publisher names.
     #[must_use]
+    #[inline]
     pub fn size(&self) -> u32 {
         let bytes = self.topic.as_bytes().len() + self.properties.as_bytes().len() + self.payload.len();
         let names = self

@@ -26,12 +26,12 @@ fn connect() -> Connect {
 }
 
 fn auth_of(method: &str, reason: ReasonCode, data: &'static [u8]) -> Packet {
-    Packet::Auth(Auth {
+    Packet::Auth(Box::new(Auth {
         reason,
         authentication_method: Some(text(method)),
         authentication_data: Some(Bytes::from_static(data)),
         ..Auth::default()
-    })
+    }))
 }
 
 fn auth(reason: ReasonCode, data: &'static [u8]) -> Packet {
@@ -180,7 +180,7 @@ fn unexpected_packet_during_authentication_is_a_protocol_error() {
         (auth(ReAuthenticate, b"x"), Error::AuthOutOfTurn(ReAuthenticate)),
         (auth(ReasonCode::Success, b"x"), Error::AuthOutOfTurn(ReasonCode::Success)),
         (auth_of("OTHER", ContinueAuthentication, b"x"), Error::AuthenticationMethodChanged),
-        (Packet::Auth(Auth::default()), Error::AuthenticationMethodChanged),
+        (Packet::Auth(Box::new(Auth::default())), Error::AuthenticationMethodChanged),
     ];
     for (packet, error) in cases {
         let mut pair = begun();

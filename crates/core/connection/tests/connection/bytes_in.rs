@@ -178,7 +178,7 @@ fn perform(pair: &mut Pair, event: Event) {
                     let reason =
                         if again { ReasonCode::ReAuthenticate } else { ReasonCode::ContinueAuthentication };
                     let authentication_method = Some(text("M"));
-                    Packet::Auth(Auth { reason, authentication_method, ..Auth::default() })
+                    Packet::Auth(Box::new(Auth { reason, authentication_method, ..Auth::default() }))
                 }
                 2 => publish(0, 0, "t"),
                 3 => publish(1, u16::from(choice) + 1, "t"),

@@ -161,11 +161,11 @@ fn failed_or_unfinished_credential_check_proposes_nothing() {
 fn client_that_logged_in_by_password_cannot_reauthenticate_with_auth() {
     let mut pair = connected_as(alice());
     let authentication_method = Some(text("SCRAM-SHA-256"));
-    pair.send(Packet::Auth(Auth {
+    pair.send(Packet::Auth(Box::new(Auth {
         reason: ReasonCode::ReAuthenticate,
         authentication_method,
         ..Auth::default()
-    }));
+    })));
     assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::UnexpectedAuth)));
 }
 

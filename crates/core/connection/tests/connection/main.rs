@@ -19,6 +19,7 @@ mod problem_information;
 mod publish_in;
 mod publish_out;
 mod read_pause;
+mod sizes;
 mod subscribe;
 mod superseded;
 mod system;

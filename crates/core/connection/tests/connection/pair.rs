@@ -202,9 +202,9 @@ impl Pair {
         for output in outputs {
             match output {
                 Output::Propose(command) => self.propose(command),
-                Output::Route { session, message } => {
+                Output::Route { session, messages } => {
                     assert_eq!(session, SESSION);
-                    self.routed.push(message);
+                    self.routed.extend(messages);
                 }
                 Output::Write(bytes) => {
                     assert!(self.disconnect_reason.is_none(), "written after close");

@@ -107,7 +107,6 @@ fn pubrel_and_pubcomp_are_sent_only_after_the_broker_responds() {
     }
 }
 
-/// QoS 0 does not go through the log, and does not keep the read buffer in memory.
 #[test]
 fn qos_0_publish_is_routed_directly_without_the_log() {
     let mut pair = Pair::usual(Version::V5);

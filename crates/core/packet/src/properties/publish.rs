@@ -3,6 +3,7 @@
 
 use core::fmt;
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -12,9 +13,9 @@ use crate::reader::PacketReader;
 use crate::{PacketProblem, Topic, Utf8String};
 
 /// Payload Format Indicator, Content Type, Response Topic, Correlation Data and User Properties. They are validated once and kept as bytes,
-/// which are copied to each subscriber.
+/// which are copied to each subscriber. Most messages have none, so the bytes are behind a pointer, which keeps every message small.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-pub struct PublishProperties(Bytes);
+pub struct PublishProperties(Option<Arc<Bytes>>);
 
 /// A single decoded property from [`PublishProperties`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -42,6 +43,10 @@ fn encoded_length(bytes: &[u8]) -> Option<usize> {
 }
 
 impl PublishProperties {
+    fn from_checked(bytes: Bytes) -> Self {
+        Self(if bytes.is_empty() { None } else { Some(Arc::new(bytes)) })
+    }
+
     /// Encodes properties in this order. An error if a property that may occur once occurs twice, if there are more than
     /// [`MAX_USER_PROPERTIES`](crate::MAX_USER_PROPERTIES), or if Correlation Data is over 65 535 bytes.
     pub fn new<I>(properties: I) -> Result<Self, PacketProblem>
@@ -60,8 +65,8 @@ impl PublishProperties {
     #[must_use]
     pub fn with_user_properties(&self, pairs: &[(&str, &str)]) -> Self {
         let added: usize = pairs.iter().map(|(name, value)| 5 + name.len() + value.len()).sum();
-        let mut bytes = BytesMut::with_capacity(self.0.len() + added);
-        bytes.extend_from_slice(&self.0);
+        let mut bytes = BytesMut::with_capacity(self.as_bytes().len() + added);
+        bytes.extend_from_slice(self.as_bytes());
         let fits = |text: &str| u16::try_from(text.len()).ok().filter(|_| !text.contains('\0'));
         for (name, value) in pairs {
             if let Some((name_length, value_length)) = fits(name).zip(fits(value)) {
@@ -76,7 +81,7 @@ impl PublishProperties {
                 }
             }
         }
-        Self(bytes.freeze())
+        Self::from_checked(bytes.freeze())
     }
 
     /// The value of the last user property with this name.
@@ -87,12 +92,12 @@ impl PublishProperties {
         let values = self.encoded().filter_map(|property| {
             property.strip_prefix(&[id::USER_PROPERTY])?.strip_prefix(&length)?.strip_prefix(name.as_bytes())
         });
-        PacketReader::new(self.0.slice_ref(values.last()?)).string("user property value").ok()
+        PacketReader::new(self.as_bytes().slice_ref(values.last()?)).string("user property value").ok()
     }
 
     /// The bytes of each property, with its identifier.
     fn encoded(&self) -> impl Iterator<Item = &[u8]> {
-        let mut rest = &self.0[..];
+        let mut rest = &self.as_bytes()[..];
         core::iter::from_fn(move || rest.split_off(..encoded_length(rest)?))
     }
 
@@ -118,7 +123,7 @@ impl PublishProperties {
         }
         let mut properties = Vec::from_iter(self.encoded());
         properties.sort_by_key(|property| property.first().copied());
-        Self(properties.concat().into())
+        Self::from_checked(properties.concat().into())
     }
 
     /// Validates encoded properties, in the form that [`as_bytes`](Self::as_bytes) returns, and wraps them.
@@ -135,18 +140,20 @@ impl PublishProperties {
     }
 
     /// The properties as they are encoded in a packet, without the length before them.
+    #[inline]
     pub fn as_bytes(&self) -> &Bytes {
-        &self.0
+        static NONE: Bytes = Bytes::new();
+        self.0.as_deref().unwrap_or(&NONE)
     }
 
     /// Whether there are no properties.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.0.is_none()
     }
 
     /// The properties, in order.
     pub fn iter(&self) -> impl Iterator<Item = PublishProperty> + use<> {
-        let mut reader = PacketReader::new(self.0.clone());
+        let mut reader = PacketReader::new(self.as_bytes().clone());
         core::iter::from_fn(move || PublishProperty::read(&mut PropertyBlock::rest_of(&mut reader)).ok()?)
     }
 
@@ -157,12 +164,13 @@ impl PublishProperties {
     }
 
     /// The first disallowed code point in one of the strings; see [`Utf8String::disallowed`].
+    #[inline]
     pub fn disallowed(&self) -> Option<char> {
         if self.is_empty() { None } else { self.find_disallowed().ok()? }
     }
 
     fn find_disallowed(&self) -> Result<Option<char>, PacketProblem> {
-        let mut reader = PacketReader::new(self.0.clone());
+        let mut reader = PacketReader::new(self.as_bytes().clone());
         let mut block = PropertyBlock::rest_of(&mut reader);
         while let Some(id) = block.next_id()? {
             let found = match id {
@@ -188,8 +196,9 @@ impl PublishProperties {
     }
 
     /// Copies the properties into a new buffer, so that they do not keep the read buffer in memory.
+    #[inline]
     pub fn detach(&self) -> Self {
-        Self(Bytes::copy_from_slice(&self.0))
+        Self(self.0.as_ref().map(|bytes| Arc::new(Bytes::copy_from_slice(bytes))))
     }
 }
 
@@ -268,7 +277,7 @@ impl ForwardedReader {
     }
 
     pub(crate) fn finish(self, block: &PropertyBlock<'_>) -> PublishProperties {
-        PublishProperties(self.gather.finish(block.buffer()))
+        PublishProperties::from_checked(self.gather.finish(block.buffer()))
     }
 }
 

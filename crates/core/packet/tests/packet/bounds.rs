@@ -177,7 +177,7 @@ fn encoder_rejects_invalid_packets_and_writes_nothing() {
     numbered.subscription_identifiers = vec![0];
     let error = refused(Packet::Publish(numbered), V5);
     assert_eq!(error, EncodeError::SubscriptionIdentifier(0));
-    let auth = Packet::Auth(Auth { reason: ReasonCode::ReAuthenticate, ..Auth::default() });
+    let auth = Packet::Auth(Box::new(Auth { reason: ReasonCode::ReAuthenticate, ..Auth::default() }));
     assert_eq!(refused(auth.clone(), V3_1_1), EncodeError::NotInVersion(PacketType::Auth));
     assert_eq!(refused(auth, V5), EncodeError::NoAuthenticationMethod(PacketType::Auth));
     let puback = PubAck::with_reason(PacketId::MIN, ReasonCode::ServerBusy);

@@ -360,7 +360,7 @@ pub(crate) fn packet(role: DecoderRole, version: Version) -> BoxedStrategy<Packe
         ]),
     }
     if version.is_v5() {
-        all.push(auth().prop_map(Packet::Auth).boxed());
+        all.push(auth().prop_map(|auth| Packet::Auth(Box::new(auth))).boxed());
         if role == DecoderRole::Client {
             all.push(disconnect(role, version).prop_map(Packet::Disconnect).boxed());
         }

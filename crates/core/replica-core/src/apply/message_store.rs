@@ -97,9 +97,12 @@ impl MessageStore {
         if handle.is_in_backlog() {
             return self.backlog.add_message(handle.number(), &message);
         }
-        self.bytes += size(&message);
-        self.unwritten.add(size(&message));
-        self.large.extend((size(&message) >= LARGE_BYTES).then_some(handle.0));
+        let bytes = size(&message);
+        self.bytes += bytes;
+        self.unwritten.add(bytes);
+        if bytes >= LARGE_BYTES {
+            self.large.insert(handle.0);
+        }
         if let Some(before) = self.slices.insert(handle.0, message) {
             self.bytes -= size(&before);
         }
@@ -174,8 +177,10 @@ impl MessageStore {
 
     /// Like [`get`](Self::get), but first copies the message out of its log entry, so that all receivers share that one copy.
     pub fn share(&mut self, handle: MessageHandle) -> MessageLocation {
-        self.copy_slice(handle.0);
-        self.get(handle)
+        let Some(slice) = self.slices.remove(&handle.0) else { return self.get(handle) };
+        let message = Arc::new(slice.detach());
+        self.owned.insert(handle.0, Arc::clone(&message));
+        MessageLocation::Memory(message)
     }
 
     /// Looks up a message. Returns the message if it is in memory, and otherwise the handle under which to read it from disk.

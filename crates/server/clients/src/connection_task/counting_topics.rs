@@ -10,14 +10,23 @@ use crate::topic_tree::UpdateId;
 use crate::topic_tree::sampler::NextMessage;
 
 impl Task {
-    /// If `output` publishes a message, tells the sampler which message follows it in `later`.
+    /// If `output` proposes a message, tells the sampler which message follows it in `later`.
     pub(super) fn find_next_message(&mut self, output: &Output, later: &[Output]) {
-        let Some(topic) = published_topic(output) else { return };
-        self.topic_sampler.next_message = match later.iter().find_map(published_topic) {
-            None => NextMessage::None,
-            Some(next) if next == topic => NextMessage::SameTopic,
-            Some(_) => NextMessage::OtherTopic,
-        };
+        if let Some(topic) = proposed_topic(output) {
+            self.topic_sampler.next_message = NextMessage::after(topic, first_topic(later));
+        }
+    }
+
+    /// Counts QoS 0 messages that may bypass the log. Those with RETAIN do not, and count when they are proposed.
+    pub(super) fn count_direct_messages(&mut self, messages: &[Message], next_topic: Option<&Topic>) {
+        for (index, message) in messages.iter().enumerate() {
+            if !message.retain {
+                let next = messages.get(index + 1).map(|next| &next.topic).or(next_topic);
+                self.topic_sampler.next_message = NextMessage::after(&message.topic, next);
+                self.count_topic(message);
+            }
+        }
+        self.topic_sampler.next_message = NextMessage::None;
     }
 
     /// Returns `None` if the sampler skips the message.
@@ -66,10 +75,19 @@ fn counts_when_proposed(publish: &Publish) -> bool {
     publish.verdict == PublishVerdict::Admit && (publish.packet_id.is_some() || publish.message.retain)
 }
 
-fn published_topic(output: &Output) -> Option<&Topic> {
-    if let Output::Route { message, .. } = output {
-        Some(&message.topic)
-    } else if let Output::Propose(ConnectionCommand::Publish(publish)) = output
+/// The topic of the first message that these outputs publish.
+pub(super) fn first_topic(outputs: &[Output]) -> Option<&Topic> {
+    outputs.iter().find_map(|output| {
+        if let Output::Route { messages, .. } = output {
+            messages.first().map(|message| &message.topic)
+        } else {
+            proposed_topic(output)
+        }
+    })
+}
+
+fn proposed_topic(output: &Output) -> Option<&Topic> {
+    if let Output::Propose(ConnectionCommand::Publish(publish)) = output
         && counts_when_proposed(publish)
     {
         Some(&publish.message.topic)
@@ -99,7 +117,7 @@ mod tests {
                 marks: Default::default(),
             }))
         };
-        assert!(published_topic(&proposed(PublishVerdict::Admit)).is_some());
-        assert!(published_topic(&proposed(PublishVerdict::Refuse(ReasonCode::QuotaExceeded))).is_none());
+        assert!(proposed_topic(&proposed(PublishVerdict::Admit)).is_some());
+        assert!(proposed_topic(&proposed(PublishVerdict::Refuse(ReasonCode::QuotaExceeded))).is_none());
     }
 }

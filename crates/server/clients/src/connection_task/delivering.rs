@@ -1,13 +1,12 @@
 //! Handles the items of the mailbox: packets for the client, and the end of the connection.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use quartet_broker::{Cleared, CloseReason, Message, ServerPacket};
+use quartet_broker::{CloseReason, Message, ServerPacket};
 use quartet_connection::{Input, MonotonicTime, Reading, StopReason};
 use tokio::time::Instant;
 
@@ -15,6 +14,7 @@ use super::downloading::Download;
 use super::fetching::Fetching;
 use super::{CountedAs, LAST_WRITE_TIMEOUT, Task};
 use crate::mailbox::MailboxItem;
+use crate::qos0::live_packet;
 use crate::trace::packet_text;
 use quartet_edge::limits::payloads::Charge;
 use quartet_edge::transport::Transport;
@@ -155,7 +155,7 @@ impl Task {
     }
 
     /// Passes a packet to the connection, unless the client may not receive its message.
-    fn send(&mut self, now: MonotonicTime, packet: ServerPacket, message: Option<Arc<Message>>) {
+    fn send(&mut self, now: MonotonicTime, packet: ServerPacket, message: Option<&Message>) {
         if let ServerPacket::ConnAck { session, .. } = &packet {
             self.session = Some(*session);
             // Refresh the cluster version: the node may have read the CONNECT before it had replayed its log.
@@ -169,7 +169,7 @@ impl Task {
         if let Some(holds) = holds {
             self.taken.holds_until = holds.then(|| self.context.at(now) + LONGEST_HOLD);
         }
-        let bytes = message.as_ref().map_or(0, |message| message.size());
+        let bytes = message.map_or(0, Message::size);
         let cleared = match message.map(|message| self.let_out(&packet, message)).transpose() {
             Ok(cleared) => cleared,
             Err(_) => {
@@ -177,7 +177,7 @@ impl Task {
                 return self.input(Input::Withheld(packet));
             }
         };
-        let message = cleared.as_ref().map(Cleared::message);
+
         self.timing.note_packet(&packet, bytes, now, &self.context.metrics.handshakes);
         self.count_denied(&packet);
         self.report_answer(&packet);
@@ -190,7 +190,12 @@ impl Task {
 
     pub(super) fn open(&mut self, now: MonotonicTime, item: MailboxItem) {
         match item {
-            MailboxItem::Packet { packet, message } => self.send(now, packet, message),
+            MailboxItem::Packet { packet, message } => self.send(now, packet, message.as_deref()),
+            MailboxItem::Run { run, subscription_identifiers } => {
+                for message in run.messages() {
+                    self.send(now, live_packet(message, &subscription_identifiers), Some(message));
+                }
+            }
             // On an open socket, `next_item` has already turned a `Stored` item into a `Packet` with its message.
             MailboxItem::Stored { packet, .. } => self.input(Input::Delivered { packet, message: None }),
             // A client that has gone needs no route.

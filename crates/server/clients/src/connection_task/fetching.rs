@@ -258,6 +258,7 @@ mod tests {
             MailboxItem::Packet { message: None, .. } => "answer".to_owned(),
             MailboxItem::Stored { handle, .. } => format!("unread {}", handle.0),
             MailboxItem::AwaitRoutes(_) => "wait".to_owned(),
+            MailboxItem::Run { .. } => "run".to_owned(),
             MailboxItem::Close(_) => "close".to_owned(),
             MailboxItem::Stop(stop) => format!("{stop:?}"),
         });

@@ -12,8 +12,6 @@
 //! ```
 //! Without an ACL and without tenants, these checks cost a few comparisons per message.
 
-use std::sync::Arc;
-
 use quartet_acl::{AccessList, Decision, Subject};
 use quartet_broker::{
     AccessState, Broker, Capability, Cleared, ClientRights, CloseReason, Connect, DeniedBy, FilterRequest,
@@ -220,11 +218,11 @@ impl Task {
     }
 
     /// Checks that the ACL and the client's token allow the delivery of a message, and counts a denial by the ACL.
-    pub(super) fn let_out(
+    pub(super) fn let_out<'a>(
         &mut self,
         packet: &ServerPacket,
-        message: Arc<Message>,
-    ) -> Result<Cleared, DeniedBy> {
+        message: &'a Message,
+    ) -> Result<Cleared<&'a Message>, DeniedBy> {
         self.rights.now();
         let Rights { access, client, .. } = &mut self.rights;
         let (grants, replica) = (self.connection.grants(), &self.context.replica);

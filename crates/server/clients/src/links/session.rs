@@ -341,7 +341,8 @@ impl LinkSession for TakenLink {
                         Ok(SessionEvent::Record(record(&replica, delivery, message)))
                     }
                     MailboxItem::Packet { packet, .. } => Ok(SessionEvent::Answer(packet)),
-                    MailboxItem::Stored { .. }
+                    MailboxItem::Run { .. }
+                    | MailboxItem::Stored { .. }
                     | MailboxItem::AwaitRoutes(_)
                     | MailboxItem::Close(_)
                     | MailboxItem::Stop(_) => Err(LinkLost),

@@ -1,8 +1,16 @@
 //! Tests the order and the bounds of a mailbox.
 
+use quartet_broker::{CloseReason, Message, MessageHandle};
 use quartet_packet::{PacketId, PublishProperties, QoS, ReasonCode, Topic};
 
 use super::*;
+use crate::qos0::run::Run;
+
+impl MailboxItem {
+    fn message(&self) -> Option<&Arc<Message>> {
+        if let Self::Packet { message, .. } = self { message.as_ref() } else { None }
+    }
+}
 
 fn qos0(size: usize) -> MailboxItem {
     let message = Message {
@@ -295,4 +303,45 @@ fn messages_that_come_back_can_be_taken_ahead_of_packets_and_in_order() {
     let mut rest = VecDeque::new();
     mailbox.take(&mut rest);
     assert_eq!(format!("{rest:?}"), format!("{:?}", [answer(1), answer(3)]));
+}
+
+#[test]
+fn run_is_kept_or_dropped_as_a_whole_and_counts_as_its_messages() {
+    let one = qos0(8);
+    let messages = vec![Message::clone(one.message().expect("a message")); 20];
+    let run =
+        || MailboxItem::Run { run: Arc::new(Run::copy_of(&messages)), subscription_identifiers: Vec::new() };
+    let (mailbox, backlog) = (Mailbox::new(&Config::default()), Qos0Backlog::new(1 << 20));
+    let mut kept = 0;
+    while mailbox.push(run(), &backlog, &mut MessageReservation::default()) == PushOutcome::Kept {
+        kept += 1;
+    }
+    assert!((100..500).contains(&kept), "{kept} runs");
+    let counts = || {
+        let items = mailbox.items.lock();
+        (items.len() + items.joined, items.dropped)
+    };
+    assert_eq!(counts(), (20 * kept, 20));
+    let mut items = VecDeque::new();
+    while items.len() < kept {
+        mailbox.take(&mut items);
+    }
+    assert!(
+        items.iter().all(|item| matches!(item, MailboxItem::Run { run, .. } if run.messages() == messages))
+    );
+    assert_eq!(counts(), (0, 20));
+    assert!(backlog.admits(1, 1 << 18) && mailbox.items.lock().qos0_bytes == 0, "all is given back");
+}
+
+#[test]
+fn run_does_not_keep_the_buffer_that_it_was_read_into() {
+    let buffer = bytes::Bytes::copy_from_slice(b"a/b/payload");
+    let read = |topic, payload| Message {
+        topic: Topic::from_bytes(buffer.slice(topic)).expect("a topic"),
+        payload: buffer.slice(payload),
+        ..Message::lost()
+    };
+    let run = Run::copy_of(&[read(0..3, 4..7), read(0..3, 7..7), read(0..1, 7..11)]);
+    assert!(buffer.is_unique());
+    assert_eq!(run.messages(), [read(0..3, 4..7), read(0..3, 7..7), read(0..1, 7..11)]);
 }

@@ -2,6 +2,7 @@
 //! must not take it for each message.
 
 use quartet_connection::MonotonicTime;
+use quartet_packet::Topic;
 
 use super::MOST_BRANCHES;
 
@@ -19,6 +20,16 @@ pub(crate) enum NextMessage {
     None,
     SameTopic,
     OtherTopic,
+}
+
+impl NextMessage {
+    pub(crate) fn after(topic: &Topic, next: Option<&Topic>) -> Self {
+        match next {
+            None => Self::None,
+            Some(next) if next == topic => Self::SameTopic,
+            Some(_) => Self::OtherTopic,
+        }
+    }
 }
 
 /// One update of the tree: a message, and the skipped messages before it.

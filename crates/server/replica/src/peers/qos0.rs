@@ -104,40 +104,42 @@ impl QoS0Sender {
         Self { peers, after, limit, stopping, queues: Mutex::default() }
     }
 
-    /// Queues one message for a peer.
+    /// Queues messages for a peer.
     pub(crate) fn send(
         &self,
         node: NodeId,
-        message: &Message,
+        messages: &[Message],
         chosen: &[ChosenConsumer],
         publisher: QoS0Publisher,
         sent: &mut SentQoS0,
     ) {
         let counters = &self.peers.counters;
         let Some(queue) = self.queue(node) else {
-            counters.qos0_dropped.one();
-            return;
+            return counters.qos0_dropped.add(messages.len() as u64);
         };
-        let mut encoded =
-            BytesMut::with_capacity(message.payload.len() + message.topic.as_bytes().len() + 16);
-        encode_message(message, &mut encoded);
-        let chosen = chosen.iter().map(|member| proto::ChosenConsumer {
+        let chosen = Vec::from_iter(chosen.iter().map(|member| proto::ChosenConsumer {
             boot: member.boot.0,
             serial: member.serial,
             identifier: member.identifier.map_or(0, NonZeroU32::get),
-        });
-        let message = proto::QoS0Message {
-            message: encoded.freeze(),
-            chosen: chosen.collect(),
-            // Read the index now, not when sending: by then it could name an entry with a later message of this publisher.
-            after: publisher.after.0.max(self.after.load(Ordering::Acquire)),
-            publisher: Some(publisher.serial),
-            has_will: publisher.has_will,
-            routed_at: Some(publisher.routed_at.0),
+        }));
+        // Read the index now, not when sending: by then it could name an entry with a later message of this publisher.
+        let after = publisher.after.0.max(self.after.load(Ordering::Acquire));
+        let mut encoded =
+            BytesMut::with_capacity(messages.iter().map(|message| message.size() as usize + 16).sum());
+        let encode = |message| {
+            encode_message(message, &mut encoded);
+            proto::QoS0Message {
+                message: encoded.split().freeze(),
+                chosen: chosen.clone(),
+                after,
+                publisher: Some(publisher.serial),
+                has_will: publisher.has_will,
+                routed_at: Some(publisher.routed_at.0),
+            }
         };
-        match queue.push(message, self.limit) {
+        match queue.push(messages.iter().map(encode).collect(), self.limit) {
             Some(number) => sent.note(node, number),
-            None => counters.qos0_dropped.one(),
+            None => counters.qos0_dropped.add(messages.len() as u64),
         }
     }
 

@@ -25,21 +25,21 @@ impl Replica {
         self.parts.view.known_routes.wait(entry)
     }
 
-    /// Sends a QoS 0 message to a peer, at most once. `chosen` are the peer's connections that were chosen for shared subscriptions. The
-    /// message is dropped if the peer's queue is full. Returns at once.
+    /// Sends QoS 0 messages to a peer, at most once. `chosen` are the peer's connections that were chosen for shared subscriptions. They
+    /// are dropped if the peer's queue is full. Returns at once.
     pub fn send_qos0(
         &self,
         node: NodeId,
-        message: &Message,
+        messages: &[Message],
         chosen: &[ChosenConsumer],
         publisher: QoS0Publisher,
         sent: &mut SentQoS0,
     ) {
         let Some(formed) = self.formation.formed().filter(|formed| formed.node() != node) else {
-            self.parts.counters.qos0_dropped.one();
+            self.parts.counters.qos0_dropped.add(messages.len() as u64);
             return;
         };
-        formed.qos0.send(node, message, chosen, publisher, sent);
+        formed.qos0.send(node, messages, chosen, publisher, sent);
     }
 
     /// Holds back the further commands of a connection, and its takeover, until the peers have the QoS 0 messages that it has `sent`.

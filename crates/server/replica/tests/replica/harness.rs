@@ -17,7 +17,7 @@ use quartet_packet::{
     Version,
 };
 use quartet_replica::{
-    CloseAllReason, Config, ConnectionEffect, DeliveryContent, QoS0Message, Replica, Seed, Sink,
+    CloseAllReason, Config, ConnectionEffect, DeliveryContent, QoS0Messages, Replica, Seed, Sink,
 };
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
@@ -49,7 +49,8 @@ pub struct Told {
     pub packets: BTreeMap<u64, Vec<Sent>>,
     pub closed: BTreeMap<u64, CloseReason>,
     pub all_closed: Vec<CloseAllReason>,
-    pub qos0: Vec<QoS0Message>,
+    /// One element for each message.
+    pub qos0: Vec<QoS0Messages>,
     pub last_index: LogIndex,
 }
 
@@ -77,8 +78,11 @@ impl Sink for Recorder {
         self.0.lock().all_closed.push(why);
     }
 
-    fn qos0(&self, messages: Vec<QoS0Message>) {
-        self.0.lock().qos0.extend(messages);
+    fn qos0(&self, messages: Vec<QoS0Messages>) {
+        for run in messages {
+            let alone = |message: &Message| QoS0Messages { messages: vec![message.clone()], ..run.clone() };
+            self.0.lock().qos0.extend(run.messages.iter().map(alone));
+        }
     }
 }
 

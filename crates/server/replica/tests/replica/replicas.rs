@@ -245,7 +245,7 @@ async fn a_qos0_message_goes_once_to_the_given_node() {
         let chosen: &[_] = if n < 25 { &[] } else { &[chosen] };
         cluster.node(0).replica.send_qos0(
             NodeId(2),
-            &message("q", format!("q-{n}")),
+            &[message("q", format!("q-{n}"))],
             chosen,
             publisher(LogIndex(0)),
             &mut Default::default(),
@@ -253,7 +253,7 @@ async fn a_qos0_message_goes_once_to_the_given_node() {
     }
     until("all have come", async || (cluster.node(1).told.0.lock().qos0.len() == 50).then_some(())).await;
     let payloads: Vec<_> =
-        cluster.node(1).told.0.lock().qos0.iter().map(|sent| sent.message.payload.clone()).collect();
+        cluster.node(1).told.0.lock().qos0.iter().map(|sent| sent.messages[0].payload.clone()).collect();
     let chosen: Vec<_> =
         cluster.node(1).told.0.lock().qos0.iter().flat_map(|sent| sent.chosen.clone()).collect();
     assert_eq!(chosen.len(), 25);
@@ -262,7 +262,7 @@ async fn a_qos0_message_goes_once_to_the_given_node() {
     assert!(cluster.node(2).told.0.lock().qos0.is_empty());
     cluster.node(0).replica.send_qos0(
         NodeId(9),
-        &message("q", "nobody"),
+        &[message("q", "nobody")],
         &[],
         publisher(LogIndex(0)),
         &mut Default::default(),
@@ -277,14 +277,14 @@ async fn forwarded_qos0_message_is_held_until_the_preceding_log_entry_is_applied
     for (payload, after) in [("late", after), ("later", after), ("at once", LogIndex(0))] {
         cluster.node(0).replica.send_qos0(
             NodeId(2),
-            &message("q", payload),
+            &[message("q", payload)],
             &[],
             publisher(after),
             &mut Default::default(),
         );
     }
     let heard = || -> Vec<_> {
-        cluster.node(1).told.0.lock().qos0.iter().map(|sent| sent.message.payload.clone()).collect()
+        cluster.node(1).told.0.lock().qos0.iter().map(|sent| sent.messages[0].payload.clone()).collect()
     };
     until("one has come", async || (heard().len() == 1).then_some(())).await;
     let mut client = Client::connect(cluster.node(0), 1, "c").await;

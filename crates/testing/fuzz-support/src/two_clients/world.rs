@@ -163,16 +163,21 @@ impl TwoNodes {
     fn carry_out(&mut self, id: ConnectionId, outputs: Vec<Output>) {
         let mut routed = Vec::new();
         for output in outputs {
-            let Some(connection) = self.connections.get_mut(&id) else { return };
+            if !self.connections.contains_key(&id) {
+                return;
+            }
             match output {
                 Output::Propose(command) => self.propose(id, command),
-                Output::Route { session, message } => {
-                    let is_behind = connection.connection.has_qos0_in_log();
-                    if is_behind || self.replica.routes.needs_log(&message.topic, Some(session)) {
-                        let command = connection.connection.through_log(session, message);
-                        self.propose(id, command);
-                    } else {
-                        routed.extend(self.route(session, message));
+                Output::Route { session, messages } => {
+                    for message in messages {
+                        let Some(connection) = self.connections.get_mut(&id) else { return };
+                        let is_behind = connection.connection.has_qos0_in_log();
+                        if is_behind || self.replica.routes.needs_log(&message.topic, Some(session)) {
+                            let command = connection.connection.through_log(session, message);
+                            self.propose(id, command);
+                        } else {
+                            routed.extend(self.route(session, message));
+                        }
                     }
                 }
                 Output::Authenticate(_) | Output::Identify(_) => unreachable!("all clients are anonymous"),

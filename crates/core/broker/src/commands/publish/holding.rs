@@ -17,29 +17,26 @@ use crate::values::waiting::{LineTurn, MessageOutline, Obstacle, WaitStep};
 
 /// A PUBLISH that does not wait.
 pub(super) struct GoesOn {
-    pub(super) publish: Publish,
     /// Without it, the gate refuses the message if there is no room, or puts a link's into a side queue.
     pub(super) room: Option<Room>,
 }
 
 impl Publish {
-    /// Returns the PUBLISH if it may go on. Otherwise it has gone back to its connection, or has ended that.
+    /// Returns `None` if the PUBLISH has gone back to its connection, or has ended that.
     #[inline]
     pub(super) fn hold_if_no_room(
-        mut self,
+        &mut self,
         keyed: Option<Keyed>,
         broker: &mut Broker,
         effects: &mut Effects,
     ) -> Option<GoesOn> {
         if !broker.cluster.has(Capability::WaitingLine) {
-            return self
-                .defer_by_old_rules(keyed, broker, effects)
-                .map(|publish| GoesOn { publish, room: None });
+            return self.defer_by_old_rules(keyed, broker, effects);
         }
         let session = broker.receivers.sessions.get(self.session)?;
-        let Some(packet_id) = self.packet_id else { return Some(GoesOn { publish: self, room: None }) };
+        let Some(packet_id) = self.packet_id else { return Some(GoesOn { room: None }) };
         if self.marks.is_refused_when_full && session.version.is_v5() {
-            return Some(GoesOn { publish: self, room: None });
+            return Some(GoesOn { room: None });
         }
         let has_kept_place = session.wait.as_ref().is_some_and(|wait| wait.step == WaitStep::Away);
         let is_waiting = session.wait.is_some() && !has_kept_place || session.deferred.is_some();
@@ -53,12 +50,12 @@ impl Publish {
                 if has_kept_place && self.needs_room(packet_id, keyed, broker) {
                     broker.receivers.set_wait(self.session, None);
                 }
-                return Some(GoesOn { publish: self, room });
+                return Some(GoesOn { room });
             }
             Err(obstacle) => obstacle,
         };
         if !self.needs_room(packet_id, keyed, broker) {
-            return Some(GoesOn { publish: self, room: None });
+            return Some(GoesOn { room: None });
         }
 
         let outline = MessageOutline::of(&self.message, keyed.is_some());
@@ -73,7 +70,7 @@ impl Publish {
         broker.queues().count_refused(limit);
         if super::is_v5(self.session, broker) {
             self.verdict = PublishVerdict::Refuse(ReasonCode::QuotaExceeded);
-            return Some(GoesOn { publish: self, room: None });
+            return Some(GoesOn { room: None });
         }
         // Closing it here fences the messages behind this one. They would be published without an answer, and again on each connection.
         broker.close(self.connection, CloseReason::NeverFits(limit), effects);
@@ -148,10 +145,10 @@ impl Publish {
     }
 
     #[cold]
-    fn give_back(self, broker: &Broker, effects: &mut Effects) {
+    fn give_back(&self, broker: &Broker, effects: &mut Effects) {
         if broker.receivers.sessions.get(self.session).is_some_and(|session| session.deferred.is_some()) {
-            return self.return_to_connection(broker, effects);
+            return self.clone().return_to_connection(broker, effects);
         }
-        effects.send(self.connection, || ServerPacket::Held(Box::new(self.detach())));
+        effects.send(self.connection, || ServerPacket::Held(Box::new(self.clone().detach())));
     }
 }

@@ -145,7 +145,11 @@ impl<K: NumberKey, V> PagedMap<K, V> {
         if self.is_empty() {
             self.last.0 = number;
         } else if number > self.last.0 {
-            let (before, page) = mem::replace(&mut self.last, (number, MapPage::EMPTY));
+            // After a full page, the next is likely to fill too. Growing in steps would copy its items four times.
+            let full = self.last.1.items.len();
+            let capacity = if self.last.1.present == u64::MAX { full } else { 0 };
+            let next = MapPage { present: 0, items: VecDeque::with_capacity(capacity) };
+            let (before, page) = mem::replace(&mut self.last, (number, next));
             self.earlier.insert(before, page);
         }
         let page = match number == self.last.0 {

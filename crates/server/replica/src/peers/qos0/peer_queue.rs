@@ -47,15 +47,16 @@ struct State {
 }
 
 impl PeerQueue {
-    /// Returns the number of the message, or `None` if it does not fit into `limit` bytes.
-    pub(super) fn push(&self, message: proto::QoS0Message, limit: usize) -> Option<u64> {
-        let (cost, mut state) = (cost(&message), self.state.lock());
+    /// Returns the number of the last message, or `None` if they do not all fit into `limit` bytes.
+    pub(super) fn push(&self, messages: Vec<proto::QoS0Message>, limit: usize) -> Option<u64> {
+        let cost: usize = messages.iter().map(cost).sum();
+        let mut state = self.state.lock();
         if state.bytes + cost > limit {
             return None;
         }
         state.bytes += cost;
-        state.queued += 1;
-        state.waiting.push_back(message);
+        state.queued += messages.len() as u64;
+        state.waiting.extend(messages);
         let number = state.queued;
         drop(state);
         self.filled.notify_one();
@@ -64,13 +65,16 @@ impl PeerQueue {
 
     /// The next batch. It has no message if it only asks for a receipt.
     pub(super) fn take(&self) -> Option<proto::QoS0Batch> {
-        let (mut state, mut messages, mut bytes) = (self.state.lock(), Vec::new(), 0);
+        let mut state = self.state.lock();
+        let mut count = 0;
+        let mut bytes = 0;
         while bytes < BATCH_BYTES
-            && let Some(message) = state.waiting.pop_front()
+            && let Some(message) = state.waiting.get(count)
         {
-            bytes += cost(&message);
-            messages.push(message);
+            bytes += cost(message);
+            count += 1;
         }
+        let messages = Vec::from_iter(state.waiting.drain(..count));
         state.bytes -= bytes;
         let (last, wants_receipt) = (state.queued - state.waiting.len() as u64, state.wanted > state.asked);
         if wants_receipt {

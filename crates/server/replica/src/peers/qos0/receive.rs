@@ -8,7 +8,6 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use parking_lot::{Mutex, MutexGuard};
 use quartet_broker::{Boot, ConnectionId, LogIndex, NodeId};
@@ -25,18 +24,15 @@ use crate::config::Config;
 use crate::counters::Counters;
 use crate::long_work::{self, Turn};
 use crate::peers::peer_identity::PeerIdentity;
-use crate::sink::{ChosenConsumer, QoS0Message, Sink};
+use crate::sink::{ChosenConsumer, QoS0Messages, Sink};
 use crate::view::View;
 
 /// Interval between checks for messages that were delayed too long.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Messages below this size are copied: a slice would keep the whole batch in memory until the slowest subscriber has it.
-const COPIED_BELOW: usize = 16 << 10;
-
 /// Receives the messages of all peers.
 pub(crate) struct QoS0Receiver {
-    pub(crate) inbox: Mutex<Inbox<QoS0Message>>,
+    pub(crate) inbox: Mutex<Inbox<QoS0Messages>>,
     pub(crate) config: Arc<Config>,
     pub(crate) counters: Arc<Counters>,
     pub(crate) view: Arc<View>,
@@ -121,26 +117,36 @@ impl IncomingMessages<'_> {
         }
         let performed = receiver.view.performed();
         // Release delayed messages first, before later ones of the same publishers.
-        let mut messages = inbox.take_ready(performed);
-        let (mut received, mut dropped) = (0, 0);
-        for sent in batch.messages {
-            let (after, cost, publisher, has_will) =
-                (LogIndex(sent.after), cost(&sent), sent.publisher, sent.has_will);
-            let Some(message) = message(sent) else { continue };
-            received += 1;
+        let mut ready = inbox.take_ready(performed);
+        let mut received = 0;
+        let mut dropped = 0;
+        for alike in batch.messages.chunk_by(differ_only_in_content) {
+            let Some(messages) = decode(alike) else { continue };
+            let proto::QoS0Message { after, publisher, has_will, .. } = alike[0];
+            let after = LogIndex(after);
+            let count = messages.messages.len() as u64;
+            received += count;
             let follows =
                 |what| publisher.is_some_and(|serial| inbox.is_overtaken(Flow { node, serial, what }, after));
             if follows(Logged::Message) || (has_will && follows(Logged::Death)) {
-                dropped += 1;
+                dropped += count;
             } else if after <= performed {
-                messages.push(message);
-            } else if !inbox.try_delay(call, after, cost, Instant::now(), message) {
-                dropped += 1;
+                ready.push(messages);
+            } else {
+                for (sent, message) in alike.iter().zip(&messages.messages) {
+                    // A slice would keep the whole batch in memory.
+                    let alone = QoS0Messages {
+                        messages: vec![message.detach()],
+                        chosen: messages.chosen.clone(),
+                        ..messages
+                    };
+                    dropped += u64::from(!inbox.try_delay(call, after, cost(sent), Instant::now(), alone));
+                }
             }
         }
         receiver.counters.qos0_received.add(received);
         receiver.counters.qos0_dropped.add(dropped);
-        deliver(receiver, messages);
+        deliver(receiver, ready);
     }
 
     fn release(&self) {
@@ -165,35 +171,38 @@ impl Drop for IncomingMessages<'_> {
 }
 
 /// Locks the inbox. If its holder is in a long delivery, this thread's other tasks go on in another thread meanwhile.
-fn lock(receiver: &QoS0Receiver) -> MutexGuard<'_, Inbox<QoS0Message>> {
+fn lock(receiver: &QoS0Receiver) -> MutexGuard<'_, Inbox<QoS0Messages>> {
     long_work::lock(&receiver.inbox, None)
 }
 
 /// Delivers messages to local connections. The caller must hold the inbox lock, so that no entry is performed between taking the messages
 /// and delivering them.
-fn deliver(receiver: &QoS0Receiver, messages: Vec<QoS0Message>) {
-    if messages.is_empty() {
+fn deliver(receiver: &QoS0Receiver, ready: Vec<QoS0Messages>) {
+    if ready.is_empty() {
         return;
     }
     let subscriptions = receiver.view.subscriptions();
-    // Payloads are shared, not copied, so their size does not affect how long delivery takes.
-    let is_long = long_work::may_be_long(messages.len() as u64, 0, subscriptions);
-    long_work::run(is_long, || receiver.sink.qos0(messages));
+    let count = ready.iter().map(|some| some.messages.len() as u64).sum();
+    // Large payloads are shared, not copied, so their size does not affect how long delivery takes.
+    let is_long = long_work::may_be_long(count, 0, subscriptions);
+    long_work::run(is_long, || receiver.sink.qos0(ready));
 }
 
-fn message(sent: proto::QoS0Message) -> Option<QoS0Message> {
-    let chosen = sent.chosen.iter().map(|consumer| ChosenConsumer {
+fn differ_only_in_content(one: &proto::QoS0Message, other: &proto::QoS0Message) -> bool {
+    let proto::QoS0Message { message: _, chosen, after, publisher, has_will, routed_at } = one;
+    (after, publisher, has_will, routed_at, chosen)
+        == (&other.after, &other.publisher, &other.has_will, &other.routed_at, &other.chosen)
+}
+
+/// Decodes messages that differ only in their content. A malformed one is left out.
+fn decode(alike: &[proto::QoS0Message]) -> Option<QoS0Messages> {
+    let first = alike.first()?;
+    let chosen = first.chosen.iter().map(|consumer| ChosenConsumer {
         boot: Boot(consumer.boot),
         serial: consumer.serial,
         identifier: NonZeroU32::new(consumer.identifier),
     });
-    let bytes = match sent.message.len() < COPIED_BELOW {
-        true => Bytes::copy_from_slice(&sent.message),
-        false => sent.message,
-    };
-    Some(QoS0Message {
-        message: decode_message(bytes).ok()?,
-        chosen: chosen.collect(),
-        routed_at: LogIndex(sent.routed_at?),
-    })
+    let mut messages = Vec::with_capacity(alike.len());
+    messages.extend(alike.iter().filter_map(|sent| decode_message(sent.message.clone()).ok()));
+    Some(QoS0Messages { messages, chosen: chosen.collect(), routed_at: LogIndex(first.routed_at?) })
 }

@@ -7,6 +7,7 @@
 use alloc::boxed::Box;
 
 use crate::broker::Broker;
+use crate::commands::publish::holding::GoesOn;
 use crate::gate::fan_out::FanOut;
 use crate::gate::idempotency::Keyed;
 use crate::mutant;
@@ -20,15 +21,15 @@ use crate::values::publish::{KeyRefusal, Publish};
 impl Publish {
     /// Returns the PUBLISH if it may go on. Otherwise it has gone back to its connection.
     pub(in crate::commands::publish) fn defer_by_old_rules(
-        self,
+        &self,
         keyed: Option<Keyed>,
         broker: &mut Broker,
         effects: &mut Effects,
-    ) -> Option<Self> {
+    ) -> Option<GoesOn> {
         if !self.defer_if_no_room(keyed, broker, effects) {
-            return Some(self);
+            return Some(GoesOn { room: None });
         }
-        self.return_to_connection(broker, effects);
+        self.clone().return_to_connection(broker, effects);
         None
     }
 
