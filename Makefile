@@ -130,7 +130,7 @@ proto: setup ## Generate proto/peer.rs from proto/peer.proto
 fix: ## Format the code
 	$(CARGO) fmt --all
 
-bench: $(MEASURED) ## Three nodes beside Mosquitto, NATS and RabbitMQ, in one run (benches/README.md)
+bench: $(MEASURED) ## Three nodes, and one, beside other brokers, in one run (benches/README.md)
 	@scripts/setup.sh bench
 	@benches/setup.sh
 	@benches/table.py $(ARGS)
@@ -155,6 +155,7 @@ bench-tenants: ## 10,000 tenants beside none (docs/measurements.md)
 bench-neighbours: ## A quiet tenant beside one that is at all its quotas (docs/measurements.md)
 bench-looks: ## How long a scrape, a status or a list holds up a large cluster (docs/measurements.md)
 bench-temporary: ## How long a local cluster takes to start and to stop (docs/measurements.md)
+bench-features: ## Large jobs of single features, such as an import (docs/measurements.md)
 bench-links: setup-tests ## Links to PostgreSQL, Kafka and a second cluster (docs/measurements.md)
 
 $(filter-out bench-bounds,$(filter bench-%,$(TARGETS))): bench-%: $(MEASURED)

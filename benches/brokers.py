@@ -71,6 +71,8 @@ class Loopback:
 class Broker:
     """One broker or cluster. While it is `running`, `ports` are those for MQTT and `pids` its processes."""
 
+    name: str
+    ports: list[int]
     # The scheme of the load's URLs: mqtt, mqtts or ws. With the last two, each node has a second listener, on its `transport_ports`.
     transport = "mqtt"
 
@@ -211,8 +213,8 @@ class Mosquitto(Broker):
     setup = "one process, in memory"
     # The program that the user has named, if any.
     given = None
-    # The most messages in flight to a client; 0 is no limit.
-    window = 0
+    # Lines of its configuration. By default it drops what is queued beyond 1,000 messages, and has 20 in flight.
+    limits = "max_queued_messages 0\nmax_inflight_messages 0"
 
     def __init__(self):
         found = [PEERS / "mosquitto/mosquitto", shutil.which("mosquitto") or "/usr/sbin/mosquitto", "/usr/local/sbin/mosquitto"]
@@ -229,8 +231,7 @@ class Mosquitto(Broker):
         config = f"""user {getpass.getuser()}
             listener {self.ports[0]} {HOST}
             allow_anonymous true
-            max_queued_messages 0
-            max_inflight_messages {self.window}
+            {self.limits}
             set_tcp_nodelay true
             """
         if second := {"mqtts": "certfile server.pem\nkeyfile server.key", "ws": "protocol websockets"}.get(self.transport):

@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 from statistics import median
+from subprocess import DEVNULL, PIPE
 from typing import NamedTuple, Self
 
 from brokers import HOST, BenchError, Broker, Mosquitto
@@ -97,7 +98,7 @@ def seconds_of(work: Callable[[], object]) -> float:
 
 def publish_many(port: int, prefix: str, qos: int, retain: bool = False) -> float:
     """Publishes to MANY topics, until the broker has acknowledged a last message. The packets are made before the clock starts."""
-    packets = [publish_packet(f"{prefix}/{number // 100}/{number}", bytes(64), qos * (number % AT_ONCE + 1), retain) for number in range(MANY)]
+    packets = [publish_packet(f"{prefix}/{at // 100}/{at}", bytes(64), qos * (at % AT_ONCE + 1), retain) for at in range(MANY)]
     writes = [b"".join(packets[first : first + AT_ONCE]) for first in range(0, MANY, AT_ONCE)]
     begun = time.perf_counter()
     with Client(port) as client:
@@ -110,8 +111,9 @@ def publish_many(port: int, prefix: str, qos: int, retain: bool = False) -> floa
 
 
 def run_tool(words: str, lines: bytes = b"") -> float:
+    # The tool's end closes the pipe of its errors. Without a pipe, Python looks for that end only every 50 ms.
     try:
-        return seconds_of(lambda: subprocess.run(words.split(), input=lines, stdout=subprocess.DEVNULL, check=True, timeout=PATIENCE))
+        return seconds_of(lambda: subprocess.run(words.split(), input=lines, stdout=DEVNULL, stderr=PIPE, check=True, timeout=PATIENCE))
     except (OSError, subprocess.SubprocessError) as error:
         raise BenchError(f"{error}; this errand needs Mosquitto's clients") from error
 
@@ -210,7 +212,7 @@ def time_in_turns(errand: Errand, brokers: list[Broker], turns: int, directory: 
         for broker in brokers:
             if isinstance(broker, Mosquitto):
                 # The window that Quartet has.
-                broker.window = 1024
+                broker.limits = "max_queued_messages 0\nmax_inflight_messages 1024"
             stack.enter_context(broker.running(directory))
         for _ in range(turns):
             for broker in brokers:

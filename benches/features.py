@@ -22,6 +22,31 @@ from brokers import HOST, BenchError, Mosquitto
 from devices import PATIENCE
 from report import number, table
 
+# `{}` is a directory.
+COMMANDS = [
+    "status",
+    "client list --all",
+    "client list --all --search METER-99",
+    "subscription list",
+    "why meter-1 plant/press-1/heat",
+    "retained list",
+    "retained list +/+/press-7",
+    "user list",
+    "user export",
+    "delayed list",
+    "queue jobs jobs --limit 1000",
+    "backlog show",
+    "audit",
+    "export",
+    "apply {}/cluster.toml --force",
+    "backup create {}/backup",
+    "stream purge plant --filter plant/press-7/heat --force",
+    "queue purge jobs --all --force",
+    "delayed cancel --filter plant/# --force",
+    "retained delete plant/# --yes --force",
+    "acl load {}/acl --force",
+]
+
 
 class Clock:
     """Keeps the seconds of each job, by its title."""
@@ -64,8 +89,12 @@ def search_once(cluster: Cluster, clock: Clock, title: str, path: str, field: st
 
 
 def import_retained(cluster: Cluster, clock: Clock, million: int) -> None:
-    with Mosquitto().running(None) as source:
+    source = Mosquitto()
+    source.limits = "sys_interval 1"
+    with source.running(None):
         set_retained(source.ports[0], million)
+        # Until its count in $SYS has them all.
+        time.sleep(2)
         words = f"import --from mqtt://{HOST}:{source.ports[0]} --to mqtt://{HOST}:{cluster.nodes.ports[0]}"
         with clock.timing(f"`import --from` Mosquitto, {million:,} retained messages"):
             subprocess.run([cluster.nodes.program, *words.split()], check=True, capture_output=True)
@@ -119,6 +148,24 @@ def read_last(cluster: Cluster, clock: Clock, million: int) -> None:
         streams.seconds_until(cluster, "$stream/plant@last:1;notify", b"caught-up")
 
 
+def run_commands(cluster: Cluster, clock: Clock, million: int) -> None:
+    """The commands whose work grows with the cluster, which has a tenth of `million` of everything."""
+    count, directory = million // 10, cluster.nodes.directory
+    many_sessions.restore(cluster, count)
+    set_retained(cluster.nodes.ports[0], count)
+    cluster.run("stream add plant --filter plant/+/heat --keep 7d")
+    cluster.run("queue add jobs --filter plant/+/heat")
+    streams.publish(cluster, count)
+    streams.publish(cluster, count, "$delayed/3600/")
+    users.enrol(cluster.nodes, count)
+    (directory / "acl").write_text("".join(f"user device-{user:07}\ntopic devices/{user}/#\n" for user in range(count // 10)))
+    for command in COMMANDS:
+        with clock.timing(f"`{command.replace('{}/', '')}`, beside {count:,} of everything"):
+            output = cluster.run(command.format(directory))
+        if command == "export":
+            (directory / "cluster.toml").write_text(output)
+
+
 JOBS: dict[str, Callable[[Cluster, Clock, int], None]] = {
     "import": import_retained,
     "broadcast": broadcast,
@@ -128,6 +175,7 @@ JOBS: dict[str, Callable[[Cluster, Clock, int], None]] = {
     "last": read_last,
     "search": search_topics,
     "subscribers": list_subscribers,
+    "commands": run_commands,
 }
 
 

@@ -100,7 +100,8 @@ def main() -> None:
             answered += messages
             kind = f"{connections:,}" if is_kept else f"{connections:,}, new for each request"
             print(f"| {kind} | {size:,} | {rate:,.0f} | {failed} | {p99:.0f} | {probe:.0f} |", flush=True)
-        print(f"{answered:,} messages were answered, and {json.loads(quartet(nodes, 'stream show orders --json'))['messages']:,} are stored")
+        stored = json.loads(quartet(nodes, "stream show orders --json"))["messages"]
+        print(f"{answered:,} messages were answered, and {stored:,} are stored")
 
 
 if __name__ == "__main__":
