@@ -19,9 +19,6 @@ pub(crate) const LARGEST_PACKET: usize = 64 << 20;
 /// The minimum free space in the input buffer before a read, in bytes, so that one system call can read many small packets.
 const READ_SIZE: usize = 2048;
 
-/// While reads fill that space, it grows up to this size.
-const LARGEST_READ: usize = 64 << 10;
-
 /// First bytes of a TLS alert (RFC 8446, 5.1), the answer of a TLS port to CONNECT. No broker sends a packet of this type.
 const TLS_ALERT: [u8; 2] = [0x15, 0x03];
 
@@ -39,7 +36,6 @@ pub struct Connection {
     pub output: BytesMut,
     /// When [`receive`](Self::receive) last read any bytes.
     pub last_read: Instant,
-    read_size: usize,
     decoder: Decoder,
     version: Version,
 }
@@ -92,7 +88,7 @@ impl Connection {
         decoder.set_version(version);
         decoder.set_maximum_packet_size(LARGEST_PACKET);
         let (input, output) = (BytesMut::new(), BytesMut::new());
-        Self { stream, input, output, last_read: Instant::now(), read_size: READ_SIZE, decoder, version }
+        Self { stream, input, output, last_read: Instant::now(), decoder, version }
     }
 
     /// Sends CONNECT and waits for CONNACK, which may refuse the connection.
@@ -121,12 +117,10 @@ impl Connection {
                 Err(_) if is_http => return Err(ConnectionError::Http),
                 Err(error) => return Err(error.into()),
             }
-            self.input.reserve(self.read_size);
-            let count = self.stream.read_buf(&mut self.input).await?;
-            if count == 0 {
+            self.input.reserve(READ_SIZE);
+            if self.stream.read_buf(&mut self.input).await? == 0 {
                 return Err(ConnectionError::Closed);
             }
-            self.read_size = (2 * count).clamp(READ_SIZE, LARGEST_READ);
             self.last_read = Instant::now();
         }
     }

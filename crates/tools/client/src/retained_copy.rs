@@ -134,35 +134,20 @@ async fn copy_all(
     let mut count = 0;
     let mut refusal = None;
     let all = wanted.iter().map(|(topic, stock)| (topic.clone(), (1, stock.size)));
-    let mut batches = listing::batches(all.collect()).into_iter();
-    let mut fetched = fetch_next(source, &mut batches, wanted).await?;
-    while let Some(messages) = fetched {
+    for batch in listing::batches(all.collect()) {
+        let messages = fetch(source, &batch).await?;
+        for topic in &batch {
+            wanted.remove(topic);
+        }
+        wanted.extend(messages.iter().filter_map(Stock::of));
         count += messages.len();
-        // Both brokers work at the same time.
-        let refused;
-        (refused, fetched) =
-            tokio::try_join!(target.publish(messages), fetch_next(source, &mut batches, wanted))?;
+        let refused = target.publish(messages).await?;
         refusal = refusal.or(refused);
         if refusal.is_none() {
             accepted(count);
         }
     }
     Ok(refusal)
-}
-
-/// Fetches the messages of the next batch, if there is one, and updates `wanted` to them.
-async fn fetch_next(
-    source: &mut Peer,
-    batches: &mut impl Iterator<Item = Vec<Topic>>,
-    wanted: &mut Inventory,
-) -> Result<Option<Vec<Publish>>, ConnectionLoss> {
-    let Some(batch) = batches.next() else { return Ok(None) };
-    let messages = fetch(source, &batch).await?;
-    for topic in &batch {
-        wanted.remove(topic);
-    }
-    wanted.extend(messages.iter().filter_map(Stock::of));
-    Ok(Some(messages))
 }
 
 /// Fetches the retained messages of `topics`, each at its own QoS. A message that does not arrive was deleted or has expired.
