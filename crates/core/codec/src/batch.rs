@@ -157,10 +157,6 @@ impl Iterator for EncodedCommands {
 
 /// One part of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[expect(
-    clippy::large_enum_variant,
-    reason = "a batch has one for each node, and few commands of the cluster"
-)]
 pub enum Segment {
     /// Consecutively numbered commands from one node.
     Numbered(NumberedCommands),

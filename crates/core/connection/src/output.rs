@@ -9,6 +9,10 @@ use crate::{AuthenticationStep, ClientCredentials, DisconnectReason, MonotonicTi
 
 /// An action that the connection asks its driver to perform. Outputs must be performed in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "the large one is the usual one, and a box would cost an allocation"
+)]
 pub enum Output {
     /// Propose this command to the Raft log. This cannot fail, because capacity (a permit) was reserved before the bytes were read
     /// ([`Connection::permit_size`](crate::Connection::permit_size)), and a [`Disconnect`](quartet_broker::Disconnect) has its own

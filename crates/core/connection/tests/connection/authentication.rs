@@ -180,7 +180,7 @@ fn unexpected_packet_during_authentication_is_a_protocol_error() {
         (auth(ReAuthenticate, b"x"), Error::AuthOutOfTurn(ReAuthenticate)),
         (auth(ReasonCode::Success, b"x"), Error::AuthOutOfTurn(ReasonCode::Success)),
         (auth_of("OTHER", ContinueAuthentication, b"x"), Error::AuthenticationMethodChanged),
-        (Packet::Auth(Box::new(Auth::default())), Error::AuthenticationMethodChanged),
+        (Packet::Auth(Box::default()), Error::AuthenticationMethodChanged),
     ];
     for (packet, error) in cases {
         let mut pair = begun();
