@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use tonic::Status;
 
 use super::clock::rfc3339;
-use super::scan::in_turn;
+use super::scan::{contains_lowered, in_turn};
 use super::service::Service;
 
 /// How long an operation waits for its audit record to commit: enough for an election. It then proceeds, because a cluster without a
@@ -69,7 +69,7 @@ impl Perform<ListAudit> for Service {
                 // A row shows these two as one text.
                 let change = format!("{} {}", deed.action, deed.subject);
                 let texts = deed.fields().into_iter().map(|(_, text)| text).chain([change.as_str()]);
-                texts.into_iter().any(|text| text.to_lowercase().contains(&search))
+                texts.into_iter().any(|text| contains_lowered(text, &search))
             };
             let mut found = all.iter().filter(|record| has(&record.action));
             let records: Vec<_> = found.by_ref().take(page_size(limit)).map(|record| shown(record)).collect();

@@ -54,7 +54,7 @@ fn by_name(broker: &Broker, search: &str, from: &str, most: usize) -> Page<Arc<s
 }
 
 fn mentions(tenant: &state::Tenant, search: &str) -> bool {
-    [&tenant.name, &tenant.note].iter().any(|text| text.to_lowercase().contains(search))
+    [&tenant.name, &tenant.note].iter().any(|text| scan::contains_lowered(text, search))
 }
 
 impl Perform<GetTenant> for Service {

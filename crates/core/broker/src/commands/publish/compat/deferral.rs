@@ -19,7 +19,7 @@ use crate::values::old_rule::OldRule;
 use crate::values::publish::{KeyRefusal, Publish};
 
 impl Publish {
-    /// Returns the PUBLISH if it may go on. Otherwise it has gone back to its connection.
+    /// Returns `None` if the PUBLISH has gone back to its connection.
     pub(in crate::commands::publish) fn defer_by_old_rules(
         &self,
         keyed: Option<Keyed>,
